@@ -85,6 +85,8 @@ class LiveScript:
         """Why the cluster has stopped; empty while it runs."""
         self._watchers = 0
         self._run: Run | None = None
+        self._original_run: Run | None = None
+        """The cluster that is executing a lesson's original, if any."""
         self._is_closed = False
         self._worker = threading.Thread(target=self._work, daemon=True)
         self._worker.start()
@@ -94,8 +96,8 @@ class LiveScript:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
-            if self._run is not None:
-                self._run.close()
+            for run in filter(None, (self._run, self._original_run)):
+                run.close()
         self._worker.join()
 
     # -- reading ---------------------------------------------------------------------------------------------
@@ -266,8 +268,8 @@ class LiveScript:
         shared = self._entries[:replayed]
         if self._gossips or any("events" in change for entry in shared for change in entry["changes"]):
             self._entries[:replayed] = _reset(shared)
-        if self._run is not None:  # it may be busy with a slow command
-            threading.Thread(target=self._run.close, daemon=True).start()
+        for run in filter(None, (self._run, self._original_run)):  # it may be busy with a slow command
+            threading.Thread(target=run.close, daemon=True).start()
 
     def _publish(self) -> None:
         self._revision += 1
@@ -314,6 +316,7 @@ class LiveScript:
     def _execute(self, cluster: LiveCluster, generation: int) -> None:
         """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
         relations = WriteRelations()
+        run_original = partial(self._run_original, generation)
         done = self._replay(cluster, relations, generation)
         while True:
             with self._changed:
@@ -331,9 +334,21 @@ class LiveScript:
             if entry:
                 changes = cluster.let_gossip() if "by_gossip" in entry else []
                 (result,) = cluster.execute(done + 1, [entry["text"]])
-                result |= lesson.check_answer(entry["origin"], executed, self._gossips)
+                result |= lesson.check_answer(entry["origin"], executed, self._gossips, run_original)
                 self._record(generation, done, result, *map(relations.annotate, [*changes, cluster.observe()]))
                 done += 1
+
+    def _run_original(self, generation: int, lines: Sequence[str]) -> list[Json]:
+        """Execute lines in a second cluster, which is stopped with the first. Raises DaadkvsError."""
+        with Run(gossip_interval=0, trace=False) as run:
+            with self._changed:
+                if self._is_replaced(generation):
+                    raise DaadkvsError("the cluster has been replaced")
+                self._original_run = run
+            try:
+                return LiveCluster(run).execute(1, lines)
+            finally:
+                self._original_run = None
 
     def _record(self, generation: int, index: int, result: Json, *changes: Json) -> None:
         with self._changed:

@@ -7,13 +7,11 @@ difference.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from difflib import SequenceMatcher
-from functools import cached_property
 
-from daadkvs import Run
 from tools.play import lessons
-from tools.play.live_cluster import Json, LiveCluster
+from tools.play.live_cluster import Json
 
 
 class OriginalLesson:
@@ -26,6 +24,7 @@ class OriginalLesson:
         if bundled and all(line in remaining for line in bundled.lines):  # it may have been saved with added commands
             self._lines = bundled.lines
         self._allows_gossip = bundled is not None and bundled.name in lessons.WITH_GOSSIP
+        self._results: list[Json] = []
 
     def origins(self, script: Sequence[str]) -> list[int | None]:
         """Return the origin of each line of a script."""
@@ -34,11 +33,14 @@ class OriginalLesson:
             origins[start : start + size] = range(origin, origin + size)
         return origins
 
-    def check_answer(self, origin: int | None, executed: Sequence[Json], gossips: bool) -> Json:
+    def check_answer(
+        self, origin: int | None, executed: Sequence[Json], gossips: bool, run: Callable[[Sequence[str]], list[Json]]
+    ) -> Json:
         """Return the fields that qualify a line if it starts an answer. Raises DaadkvsError.
 
         `altered_by` lists why the *executed* entries before the answer may not have run as in the original.
         `same_output` says whether the step still printed the same, or is None if there is nothing to compare.
+        *run* executes lines in a cluster of their own.
         """
         if origin is None or not lessons.comment_in(self._lines[origin]).startswith(lessons.ANSWER):
             return {}
@@ -52,6 +54,7 @@ class OriginalLesson:
         }
         if not any(causes.values()):
             return {}
+        self._results = self._results or run(self._lines)
         step = self._step_before(origin)
         expected = _outputs([self._results[index] for index in step])
         actual = _outputs([entry for entry in executed if entry["origin"] in step])
@@ -64,11 +67,6 @@ class OriginalLesson:
         """Return the lines between an answer and the comment before it."""
         comments = (index for index in reversed(range(answer)) if lessons.comment_in(self._lines[index]))
         return range(next(comments, -1) + 1, answer)
-
-    @cached_property
-    def _results(self) -> list[Json]:
-        with Run(gossip_interval=0, trace=False) as run:
-            return LiveCluster(run).execute(1, self._lines)
 
 
 def _is_significant(entry: Json) -> bool:

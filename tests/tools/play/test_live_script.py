@@ -7,9 +7,9 @@ import signal
 
 import pytest
 from support.errors import not_running
-from support.playing import INITIAL_LINES, PlayProcess
+from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
-from tools.dev.driver import processes, run
+from tools.dev.driver import processes, run, wait_until
 from tools.play.write_relations import RECENT_WRITES
 
 
@@ -63,6 +63,19 @@ def test_replay_forgets_external_kill(play: PlayProcess) -> None:
     *replayed, store = play.do(after=INITIAL_LINES + 1)
     assert [entry["changes"] for entry in replayed] == [entry["changes"] for entry in before]
     assert store["store"] == []
+
+
+@pytest.mark.long
+def test_slow_original_of_a_lesson_is_aborted(play: PlayProcess) -> None:
+    """The original runs to check an answer. Here it is slow, and the user's version is not."""
+    shape, put = SLOW_PUT
+    play.post("write", text=f"joinServer 0\njoinClient 10 0\n{shape}\n# Slow?\n{put}\n# Answer: yes.\n", place=0)
+    play.do("shapeConnection 10 0 0ms")
+    play.post("go-on")
+    play.until_running("# Answer: yes.")
+    play.post("go-back", lines=2)
+    play.post("do", lines=["get 10 k"])
+    wait_until(lambda: "answer" in play.post("news", seen=0)["entries"]["2"], "the get, before that put has ended", 60)
 
 
 @pytest.mark.long
