@@ -78,12 +78,12 @@ class PlayProcess:
 
     def until_running(self, line: str) -> None:
         """Wait until a line with this text is running."""
+        wait_until(lambda: self.is_running(line), line)
 
-        def is_running() -> bool:
-            entries = self.post("news", seen=0)["entries"].values()
-            return any((entry["text"], entry["state"]) == (line, RUNNING) for entry in entries)
-
-        wait_until(is_running, line)
+    def is_running(self, line: str) -> bool:
+        """Return whether a line with this text is running."""
+        entries = self.post("news", seen=0)["entries"].values()
+        return any((entry["text"], entry["state"]) == (line, RUNNING) for entry in entries)
 
     def lines(self) -> list[str]:
         """Return the script, including the lines that are waiting."""

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
-from support.play_page import centre, drag, enter, expect, open_lesson, shown
-from support.playing import INITIAL_LINES, PlayProcess
+from support.play_page import centre, drag, enter, expect, open_lesson, run_step, shown
+from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
+
+from tools.dev.driver import wait_until
 
 
 def added_lines(page: Any, play: PlayProcess) -> list[str]:
@@ -30,10 +33,75 @@ def test_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
     ]
 
 
-def test_buttons_wait_for_earlier_commands(page: Any, play: PlayProcess) -> None:
-    play.post("do", lines=["shapeConnection 10 0 500ms", "put 10 k slow", "killServer 1"])
+def test_gestures_during_a_slow_command(page: Any, play: PlayProcess) -> None:
+    play.start(*SLOW_PUT)
+    play.post("do", lines=["killServer 1"])
     page.dblclick("#add-client")
-    assert added_lines(page, play)[3:] == ["joinClient 12 2", "joinClient 13 4"]
+    for server in (2, 4):
+        shown(page)
+        drag(page, centre(page, 11), centre(page, server))
+    assert added_lines(page, play)[3:] == [
+        *("joinClient 12 2", "joinClient 13 4"),
+        *("createConnection 11 2", "breakConnection 11 3", "createConnection 11 4", "breakConnection 11 2"),
+    ]
+    assert play.is_running(SLOW_PUT[-1])
+
+
+PREDICTIONS = """async (update) => {
+    const [{Timeline, START}, {predict}] = await Promise.all([import("/timeline.js"), import("/prediction.js")]);
+    const timeline = new Timeline();
+    timeline.apply(update);
+    const nodes = ({servers, clients}) => [...servers, ...clients];
+    return timeline.entries.map(({text}, line) => [
+        text,
+        nodes(predict(START.state, timeline.entries.slice(0, line + 1))),
+        nodes(timeline.frames[timeline.endOf(line)].state),
+    ]);
+}"""
+
+
+def test_predicted_links_are_those_of_the_cluster(page: Any, play: PlayProcess) -> None:
+    rng = random.Random(0)
+    commands = ["joinServer {}", "killServer {}", "joinClient {} {}", "createConnection {} {}", "breakConnection {} {}"]
+    commands += ["JOINSERVER\t00{}", "killServer {} {}", "createConnection {} {}", "shapeConnection {} {} 1ms"]
+    ids = [0, 1, 2, 3, 10, 11, 12, 20]
+    lines = [rng.choice(commands).format(*rng.choices(ids, k=2)) for _ in range(300)]
+    play.post("write", text="\n".join([*play.lines(), *lines]))
+    play.until_done()
+    for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
+        assert predicted == actual, text
+
+
+def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    run_step(page)
+    play.start(*SLOW_PUT)
+    page.click("#add-server")
+    page.click("#gossip")
+    expect(page, "#notice", "Replaying")
+    enter(page, "get 10 typed")
+    expect(page, "#lines", "get 10 typed")
+    assert play.is_running(SLOW_PUT[-1])
+    page.click("#sentence")
+    page.keyboard.press("PageUp")
+    wait_until(lambda: not play.is_running(SLOW_PUT[-1]), "Back, before the put has ended", 60)
+
+
+def test_command_stays_in_its_script(page: Any, play: PlayProcess) -> None:
+    """The page has yet to hear that another tab has opened a lesson."""
+    held: list[Any] = []
+    page.route(
+        "**/news", lambda route: held.append(route) if route.request.post_data_json.get("wait") else route.fallback()
+    )
+    with page.expect_request("**/news"):
+        play.post("saved")
+    play.post("lesson", name="first-steps")
+    lines = play.lines()
+    enter(page, "put 10 k stray")
+    expect(page, "#refusal", "another script")
+    assert (play.lines(), page.input_value("#command")) == (lines, "put 10 k stray")
+    for route in held:
+        route.abort()
 
 
 def test_double_click_branches_once(page: Any, play: PlayProcess) -> None:

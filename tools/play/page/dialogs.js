@@ -1,7 +1,6 @@
 // The dialogs for choosing a lesson, opening and editing a script, and help.
 
 import { button, byId, element } from "./elements.js";
-import { request } from "./requests.js";
 
 const GESTURES =
   "Click a server or a client to control it. Click a link, or draw a line across several, to cut them. " +
@@ -18,7 +17,8 @@ export class Dialogs {
   commands = []; // [usage, summary]
   hasDraft = () => false; // whether the editor has changes that have been neither run nor cancelled
 
-  /** `script` has the functions text, place, isUnsaved and save, and `lesson`, which returns the current lesson's name. */
+  /** `script` has the functions text, place, isUnsaved and save, `replace` of sender.js, and `lesson`, which returns the
+   *  current lesson's name. */
   constructor(script) {
     this.script = script;
     const keepDraft = (event) => {
@@ -49,8 +49,8 @@ export class Dialogs {
   async submit(path, body) {
     try {
       const needsGossipOff = LESSON_REQUESTS.includes(path) && !this.withGossip.includes(body.name);
-      if (needsGossipOff) await request("gossip", { on: false });
-      await request(path, body);
+      if (needsGossipOff) await this.script.replace("gossip", { on: false });
+      await this.script.replace(path, body);
       this.close();
       if (path !== "write") byId("narration").focus(); // on the dialog's button, Space would open it again
     } catch (error) {

@@ -16,11 +16,11 @@ import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 import { bindPresenterKeys } from "./presenter-keys.js";
-import { RefusedError, subscribe } from "./requests.js";
+import { RefusedError, subscribe, updateFetcher } from "./requests.js";
 import { ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
-import { RUNNING, START, Timeline, WAITING } from "./timeline.js";
+import { QUEUED, RUNNING, START, Timeline, WAITING } from "./timeline.js";
 import { VERSIONS, Versions } from "./versions.js";
 import { renderWrites } from "./writes.js";
 
@@ -33,9 +33,13 @@ let directedDetail = null; // what the lesson's directions said to show, at the 
 let flash = null; // a temporary notice
 let isSlow = false;
 let slowTimer;
+let timedLine; // identifies the line that this timer is for
 let isRenderDue = false;
 
 const isLesson = () => status.lesson && !status.exercise;
+
+/** Whether the old picture stays until a new cluster has caught up. It doesn't stay for a slow command. */
+const isReplayHidden = () => playback.replayed !== null && !isSlow;
 
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
@@ -45,7 +49,8 @@ const playback = new Playback(timeline, {
   render: scheduleRender,
   tick: () => picture.renderTimers(),
 });
-const sender = new Sender(timeline, playback);
+const fetchUpdate = updateFetcher(onUpdate);
+const sender = new Sender(timeline, playback, { status: () => status, catchUp: fetchUpdate });
 const send = sender.send.bind(sender);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
@@ -53,6 +58,7 @@ const dialogs = new Dialogs({
   place: () => caption.lesson.place,
   isUnsaved: () => status.unsaved,
   lesson: () => status.name,
+  replace: sender.replace.bind(sender),
   save,
 });
 const inspector = new Inspector(run, () => {
@@ -88,7 +94,7 @@ async function advance() {
 
 /** Moves "forward" or "back" in a lesson, and returns whether there is one. */
 function moveInLesson(direction) {
-  if (playback.replayed !== null) return status.lesson;
+  if (isReplayHidden()) return status.lesson;
   const content = caption.content(currentView());
   content[direction]?.();
   return Boolean(content.step);
@@ -203,7 +209,7 @@ function scheduleRender() {
 function render() {
   isRenderDue = false;
   renderNotices([branchNotice(), currentNotice()]);
-  if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
+  if (isReplayHidden()) return;
   const view = currentView();
   const hasStep = Boolean(view.step);
   if (document.body.classList.contains("lesson") !== hasStep) byId("legend").open = !hasStep;
@@ -223,7 +229,8 @@ function render() {
   renderKeys(view, selectKey);
   const released = timeline.entries.findLastIndex(({ state }) => state !== WAITING);
   script.render(view, Math.max(released, view.step?.last ?? -1));
-  if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
+  const isAtRest = !playback.isBusy && playback.replayed === null;
+  if (isAtRest) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
 /** Draws the notices below the picture, each given as {text, label, action} or null. One that stays keeps its button. */
@@ -248,12 +255,14 @@ function currentNotice() {
     const action = () => send("do", { lines: [] });
     return { text: `The cluster has stopped: ${status.trouble}.`, label: "Restart", action };
   }
-  if (playback.replayed !== null) return { text: "Replaying the script in a new cluster…" };
+  const replaying = { text: "Replaying the script in a new cluster…" };
+  if (playback.replayed !== null) return replaying;
   const backToNow = { label: "Back to now", action: () => playback.skip() };
   if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
   if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play.", ...backToNow };
   if (isSlow && playback.isAtEnd) {
-    const { text, by_gossip: isGossip } = timeline.entries[timeline.done];
+    const { text, state, by_gossip: isGossip } = timeline.entries[timeline.done];
+    if (state === QUEUED) return replaying;
     return { text: isGossip ? "Waiting for gossip…" : `Running ${shorten(text, 40)}…` };
   }
   return flash;
@@ -288,14 +297,25 @@ function onUpdate(latest) {
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
   if (isLesson()) caption.lesson.follow(timeline.entries, latest.title);
-  clearTimeout(slowTimer);
-  isSlow = false;
-  slowTimer = setTimeout(() => {
-    isSlow = timeline.entries[timeline.done]?.state === RUNNING;
-    if (isSlow) scheduleRender();
-  }, SLOW_MS);
+  timeNextLine();
   playback.follow(latest);
-  sender.follow(latest);
+}
+
+/** Sets `isSlow` if the next line takes long. A new cluster counts as slow only if it has to replay slow links. */
+function timeNextLine() {
+  const state = timeline.entries[timeline.done]?.state;
+  const line = `${status.age} ${timeline.done} ${state}`;
+  if (line === timedLine) return;
+  timedLine = line;
+  isSlow = false;
+  clearTimeout(slowTimer);
+  if (state !== QUEUED && state !== RUNNING) return;
+  slowTimer = setTimeout(() => {
+    const isReplaying = playback.replayed !== null;
+    isSlow = timeline.state.shapes.size > 0 || (state === RUNNING && !isReplaying);
+    if (isSlow && isReplaying) playback.skip();
+    scheduleRender();
+  }, SLOW_MS);
 }
 
 function onConnection(isConnected) {
@@ -310,7 +330,7 @@ addEventListener("resize", scheduleRender);
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 
 try {
-  await subscribe({ onHello, onUpdate, onConnection });
+  await subscribe({ onHello, fetchUpdate, onConnection });
 } catch (error) {
   if (!(error instanceof RefusedError)) throw error;
   showConnectionProblem(`Not connected: ${error.message}`);

@@ -47,7 +47,7 @@ export class Playback {
 
   /** The cluster in which the next command will run. The animation may be behind it. */
   get target() {
-    return this.rewound === null ? this.timeline.state : this.frame.state;
+    return this.rewound === null ? this.timeline.expected : this.frame.state;
   }
 
   /** The cluster's time, as far as the gossip timers on the screen have run. */

@@ -42,9 +42,19 @@ async function redeemTicket() {
   if (ticket) history.replaceState(null, "", `#${(await request("ticket", { ticket })).secret}`);
 }
 
-/** Polls for updates forever, retrying after failures. Throws RefusedError if the secret is wrong. */
-export async function subscribe({ onHello, onUpdate, onConnection }) {
+/** Returns a function that fetches what has changed, and passes it to `onUpdate` unless another call was faster. */
+export function updateFetcher(onUpdate) {
   let seen = 0;
+  return async (wait = false, controller = undefined) => {
+    const update = await request("news", { seen, wait }, controller);
+    if (update.revision <= seen) return;
+    seen = update.revision;
+    onUpdate(update);
+  };
+}
+
+/** Polls for updates forever, retrying after failures. Throws RefusedError if the secret is wrong. */
+export async function subscribe({ onHello, fetchUpdate, onConnection }) {
   let isConnected = false;
   let poll = null;
   document.addEventListener("visibilitychange", () => document.hidden && poll?.abort());
@@ -55,9 +65,7 @@ export async function subscribe({ onHello, onUpdate, onConnection }) {
         await redeemTicket();
         onHello(await request("hello"));
       }
-      const update = await request("news", { seen, wait: isConnected && !document.hidden }, poll);
-      if (update.revision !== seen) onUpdate(update);
-      seen = update.revision;
+      await fetchUpdate(isConnected && !document.hidden, poll);
       isConnected = true;
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;

@@ -1,10 +1,11 @@
-// Sends the user's requests one at a time, to keep their order, and shows why one has failed.
+// Sends the user's requests one at a time, to keep their order, and shows why one has failed. No request waits for the
+// cluster, so a slow command holds up none of them.
 
 import { byId } from "./elements.js";
 import { request } from "./requests.js";
-import { WAITING } from "./timeline.js";
 
 const OUTDATED = "nothing to do: the cluster has already changed";
+const REPLACED = "nothing was done: another script has been opened";
 
 /** Shows a failure next to the command field, and returns whether there is none. */
 export function showFailure(failure) {
@@ -14,73 +15,58 @@ export function showFailure(failure) {
 
 export class Sender {
   #pending = Promise.resolve();
-  #status = { revision: 0 };
-  #wake = () => {};
 
-  constructor(timeline, playback) {
-    Object.assign(this, { timeline, playback });
+  /** `status()` returns the latest update, and `catchUp()` fetches the effects of all requests so far. */
+  constructor(timeline, playback, { status, catchUp }) {
+    Object.assign(this, { timeline, playback, status, catchUp });
   }
 
-  /** Takes note of an update that the timeline has received. */
-  follow(status) {
-    this.#status = status;
-    this.#wake();
-  }
-
-  /** Sends a request, and returns whether it succeeded. */
-  send(path, body) {
-    return this.#enqueue(() => request(path, body));
-  }
-
-  /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
-   *  were accepted. `commands` is a list of lines or a builder (see commands.js), which waits for the earlier lines. */
-  run(commands) {
-    const { playback } = this;
-    const { age, opened } = this.#status;
-    const { frame, rewound } = playback;
-    if (rewound === null && !playback.isPaused) playback.skip();
+  /** Sends a request that replaces the script or its cluster, and waits until the page has the result. May throw. */
+  replace(path, body) {
     return this.#enqueue(async () => {
-      await this.#catchUp();
-      // In a new cluster, an earlier command has already made the branch.
-      const after = rewound !== null && age === this.#status.age ? frame.line + 1 : null;
-      const lines = Array.isArray(commands) ? commands : await this.#build(commands, frame.state, after, opened);
-      if (lines.length) await request("do", { lines, after });
+      await request(path, body);
+      await this.catchUp();
     });
   }
 
-  /** Waits until the timeline has the effects of all earlier requests. */
-  async #catchUp() {
-    const { revision } = await request("news", { seen: this.#status.revision });
-    await this.#until(() => this.#status.revision >= revision);
+  /** Sends a request about the current script, and returns whether it succeeded. */
+  send(path, body) {
+    return this.#enqueueForScript(() => request(path, body));
   }
 
-  /** Returns a builder's lines. Throws if it has none left, although it had some in the state that the user saw. */
-  async #build(builder, seen, after, opened) {
-    const { timeline } = this;
-    if (after === null) await this.#until(() => this.#isIdle);
-    const lines = opened === this.#status.opened ? builder(after === null ? timeline.state : seen, timeline) : [];
-    if (!lines.length && builder(seen, timeline).length) throw new Error(OUTDATED);
-    return lines;
+  /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
+   *  were accepted. `commands` is a list of lines or a builder (see commands.js). */
+  run(commands) {
+    const { timeline, playback } = this;
+    const { age } = this.status();
+    const { frame, rewound } = playback;
+    const linesIn = (state) => (Array.isArray(commands) ? commands : commands(state, timeline));
+    if (rewound === null && !playback.isPaused) playback.skip();
+    return this.#enqueueForScript(async () => {
+      const isEarlier = rewound !== null && age === this.status().age; // in a new cluster, that line is the present
+      const lines = linesIn(isEarlier ? frame.state : timeline.expected);
+      if (lines.length) await request("do", { lines, after: isEarlier ? frame.line + 1 : null });
+      else if (linesIn(frame.state).length) throw new Error(OUTDATED);
+    });
   }
 
-  get #isIdle() {
-    const { entries, done } = this.timeline;
-    return Boolean(this.#status.trouble) || (entries[done]?.state ?? WAITING) === WAITING;
-  }
-
-  async #until(condition) {
-    while (!condition()) {
-      await new Promise((resolve) => {
-        this.#wake = resolve;
-      });
-    }
-  }
-
-  #enqueue(task) {
-    this.#pending = this.#pending.then(task).then(
+  /** Queues a task for the script on the screen, and returns whether it succeeded. It fails in any other script. */
+  #enqueueForScript(task) {
+    const { opened } = this.status();
+    const result = this.#enqueue(async () => {
+      await this.catchUp();
+      if (opened && opened !== this.status().opened) throw new Error(REPLACED);
+      await task();
+    });
+    return result.then(
       () => showFailure(""),
       (error) => showFailure(error.message),
     );
-    return this.#pending;
+  }
+
+  #enqueue(task) {
+    const result = this.#pending.then(task);
+    this.#pending = result.catch(() => {}); // the caller reports it
+    return result;
   }
 }

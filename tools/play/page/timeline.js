@@ -15,6 +15,7 @@ import { withLength } from "../../report/page/omissions.js";
 import { isSameClock, merge } from "./clocks.js";
 import { colourOf } from "./colours.js";
 import { count, shorten } from "./elements.js";
+import { predict } from "./prediction.js";
 import { ClusterState } from "./state.js";
 
 export const [WAITING, QUEUED, RUNNING, DONE] = [0, 1, 2, 3]; // the states of an entry, as in ../live_script.py
@@ -30,6 +31,7 @@ export class Timeline {
   clocks = new Map(); // version → clock
   relations = new Map(); // version → {another version: how that one relates to it}
   writes = new Map(); // key → its versions, oldest first
+  expected = START.state; // the cluster's nodes and links once the lines in progress have run
 
   /** Applies an update from the server, and rebuilds the frames from the first line that has changed. */
   apply(update) {
@@ -48,6 +50,8 @@ export class Timeline {
     for (let line = first; this.entries[line]?.state === DONE; line++) {
       for (const [index, change] of this.entries[line].changes.entries()) this.addChange(line, change, index > 0);
     }
+    const inProgress = this.entries.slice(this.done).filter(({ state }) => state !== WAITING);
+    this.expected = inProgress.length ? predict(this.state, inProgress) : this.state;
   }
 
   /** The number of executed lines. */
