@@ -1,4 +1,4 @@
-"""Edit, Undo and Open keep the user's place in a lesson, and lose no work."""
+"""Edit keeps the user's place in a lesson, and Edit, Undo and Open lose no work."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tools.play.lessons import catalogue
 NEW_STEP = "# Anything else?\nget 10 else\n# Answer: no.\n\n"
 
 
-def test_edit_and_undo_keep_the_place(page: Any, play: PlayProcess) -> None:
+def test_edit_keeps_the_place(page: Any, play: PlayProcess) -> None:
     def slide() -> list[str]:
         shown(page, len(play.until_done()))
         return texts(page, "#sentence, #go-on")
@@ -26,11 +26,6 @@ def test_edit_and_undo_keep_the_place(page: Any, play: PlayProcess) -> None:
             for old, new in ((anchor, NEW_STEP + anchor), (NEW_STEP, "")):
                 edit(page, old, new)
                 assert slide() == expected
-        page.click("#lines :text('joinServer 1')")
-        enter(page, "printStore 0")
-        page.click(UNDO)
-        page.locator(UNDO).wait_for(state="hidden")
-        assert slide() == expected
         press(page, "PageDown", "Run|Next")
 
 

@@ -1,7 +1,8 @@
 // The large text above the picture: a lesson's question or answer, an exercise, or a hint.
 //
-// Its content is {topic, context, sentence, facts, label}, and what the buttons do: `forward` and `back` move through
-// a lesson, and any other use of the main button is an `action`.
+// Its content is {topic, context, sentence, facts, label}, the `result` of the user's latest command after a lesson's
+// step, and what the buttons do: `forward` and `back` move through a lesson, and any other use of the main button is an
+// `action`.
 
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, update } from "./elements.js";
@@ -32,11 +33,11 @@ export class Caption {
   }
 
   render(view) {
-    const { topic, context, sentence, facts = [], label, action, forward, back, step } = this.content(view);
+    const { topic, context, sentence, facts = [], result, label, action, forward, back, step } = this.content(view);
     update(byId("topic"), topic);
     update(byId("context"), context);
     update(byId("sentence"), topic ? withCode(sentence) : sentence); // a hint may quote the user's values
-    update(byId("facts"), abridged(facts, MAX_FACTS));
+    update(byId("facts"), abridged(facts, MAX_FACTS), result);
     byId("caption").classList.toggle("guided", Boolean(topic));
     update(byId("go-on"), label);
     Object.assign(byId("go-on"), { hidden: !label, onclick: forward ?? action });

@@ -25,12 +25,21 @@ function parseDirection(text) {
 // What may make a run differ from the lesson, as in ../original_lesson.py.
 const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure", disk: "the intact disk" };
 
-/** Returns whether a line lies among the user's commands between a step's question and the step's own commands. */
+/** Returns whether a comment came with the user's commands, before or among the step's own, and so begins no step. */
 function interrupts(step, entries, line) {
-  if (!step || step.answer || step.start !== undefined) return false;
+  if (!step || step.answer) return false;
   const next = entries.slice(line).find(({ origin, plain }) => origin !== null && plain);
-  return Boolean(next) && !isComment(next.plain);
+  if (!next || isComment(next.plain)) return false;
+  if (step.start === undefined) return true;
+  const sinceOwn = entries.slice(
+    entries.findIndex(({ origin }) => origin === next.origin - 1),
+    line,
+  );
+  return sinceOwn.length > 0 && sinceOwn.every(({ plain }) => plain);
 }
+
+/** Returns the line with which a step begins to run. The user's commands begin none, unless they have an answer. */
+const beginningOf = ({ start, answer, last }) => start ?? (answer ? last : Infinity);
 
 /** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
  *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. Directions add the
@@ -54,7 +63,8 @@ function parseSteps(entries, title) {
     } else {
       if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
       Object.assign(steps.at(-1), { last: line, end: line }, directions);
-      if (origin !== null) steps.at(-1).start ??= line;
+      if (origin !== null && steps.at(-1).start === undefined)
+        Object.assign(steps.at(-1), { start: line, firstKey: undefined });
       steps.at(-1).firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       question = "";
       directions = {};
@@ -100,7 +110,7 @@ export class Lesson {
   dismissed = -1; // the last step whose answer the user has read
   pages = []; // for each step, the paragraph of its question that the user has reached
   answerPages = []; // the same for its answer
-  reached = -1; // the last step whose commands have all been started
+  reached = -1; // the last step that has begun to run
   steps = [];
   entries = [];
 
@@ -112,21 +122,19 @@ export class Lesson {
   /** Reads the steps again, after the script has changed or moved on. */
   follow(entries, title) {
     const steps = parseSteps(entries, title);
-    const reached = steps.findLastIndex(({ last }) => entries[last].state !== WAITING);
+    const reached = steps.findLastIndex((step) => entries[beginningOf(step)]?.state > WAITING);
     if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
-    Object.assign(this, { steps, reached, entries });
+    Object.assign(this, { steps, reached, entries, dismissed: Math.min(this.dismissed, steps.length - 2) });
   }
 
   /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
    *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
   locate(playback, line) {
     const { steps } = this;
-    let index = Math.max(
-      0,
-      steps.findLastIndex(({ first }) => first <= line),
-    );
-    const isLeft = steps[index + 1] && playback.finished >= steps[index].end && this.dismissed >= index;
-    if (isLeft && playback.rewound === null) index++;
+    const isAsked = (index) =>
+      this.dismissed >= index - 1 &&
+      (playback.rewound === null ? playback.finished >= steps[index - 1].end : steps[index].first <= line);
+    const index = steps.findLastIndex((step, index) => index === 0 || beginningOf(step) <= line || isAsked(index));
     const step = steps[index];
     const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
     return step && { ...step, index, isOpen, taught: steps[index - isOpen].detail };
@@ -178,6 +186,9 @@ export class Lesson {
         ...hopFacts(view, step),
         ...this.commands({ ...step, last: Math.min(step.last, playback.finished) }).flatMap(outputFact),
       ],
+      result: this.commands({ first: step.last + 1, last: playback.finished })
+        .flatMap(outputFact)
+        .at(-1),
       back: index > 0 ? () => this.back(index) : null,
     };
     if (isAsking && page > 0) content.back = turnTo(this.pages, page - 1);
@@ -207,7 +218,8 @@ export class Lesson {
     if (answerPage < answers.length - 1) {
       return { ...content, label: "Next", forward: turnTo(this.answerPages, answerPage + 1) };
     }
-    if (steps[index + 1]) return { ...content, label: "Next", forward: () => this.ask(index + 1) };
+    const hasMore = index < total || (steps[index + 1] && !this.hasRun(steps.at(-1).last));
+    if (hasMore) return { ...content, label: "Next", forward: () => this.ask(index + 1) };
     const { nextLesson, showLessons } = this.actions;
     const forward = nextLesson();
     if (!forward) return { ...content, label: "More", action: showLessons };
@@ -229,9 +241,10 @@ export class Lesson {
 
   /** Shows the question of a step, and the key that it is about. */
   ask(index) {
-    const { key, firstKey, first } = this.steps[index];
+    const { key, firstKey, first, start } = this.steps[index];
+    const lastRun = this.entries.slice(0, start ?? first).findLastIndex(({ state }) => state !== WAITING);
     this.dismissed = index - 1;
-    this.actions.selectKey(key ?? firstKey, first - 1);
+    this.actions.selectKey(key ?? firstKey, lastRun);
   }
 
   run(index) {
