@@ -83,7 +83,10 @@ class PlayApi:
                 return updates | self._describe()
             case "/do":
                 lines = _validate_all(request["lines"])
-                self.script.insert(lines, _line_count(request.get("after")))
+                if (back_to := _line_count(request.get("back_to"))) is not None:
+                    self.script.insert_earlier(lines, back_to)
+                else:
+                    self.script.insert(lines, _line_count(request.get("after")))
             case "/write":
                 self.script.edit(_script_lines(str(request["text"])), _line_count(request.get("place")))
             case "/undo":

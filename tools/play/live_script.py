@@ -191,6 +191,12 @@ class LiveScript:
                 self._branch = _Branch(after, _reset(self._entries[after:]), self._released)
                 self._splice(after, len(self._entries), entries, after + len(lines))
 
+    def insert_earlier(self, lines: Sequence[str], after: int) -> None:
+        """Go back to the first command that follows *after* lines, and execute *lines* ahead of it."""
+        with self._changed:
+            self.go_back(lessons.next_command(self.lines(), after))
+            self.insert(lines)
+
     def undo(self) -> None:
         """Restore the lines that a branch has replaced, and the place in them, unless the script has changed since."""
         with self._changed:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import open_lesson, press, shown, texts
+from support.play_page import UNDO, enter, expect, open_lesson, paste, press, shown, texts
 from support.playing import PlayProcess
 
 PAGE = "#context, #sentence, #go-on"
@@ -25,3 +25,34 @@ def test_commands_turn_no_page(page: Any, play: PlayProcess) -> None:
         if "Both sides" in page.inner_text("#sentence"):
             assert texts(page, "#keys [aria-checked=true]") == ["menu"]
     assert "sibling" in before[1]
+
+
+def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProcess) -> None:
+    def go_to_the_end() -> list[list[str]]:
+        pages = [texts(page, "#sentence, #go-on")]
+        while (label := pages[-1][-1]) != "Next lesson":
+            press(page, "PageDown", "Next" if label == "Run" else "Run|Next")
+            pages.append(texts(page, "#sentence, #go-on"))
+        return pages
+
+    open_lesson(page, play, "1-partition")
+    lines, pages = play.lines(), go_to_the_end()
+    for selected, pasted, following, start in (
+        ("breakConnection 2 1", ["printStore 1", "printStore 2"], "put 10 menu salad", "Answer: updates cross"),
+        ("put 10 menu soup", ["printStore 1", "# both", "printStore 2"], "stabilize", "Client 10 writes"),
+    ):
+        page.click(f"#lines button:has-text('{selected}')")
+        enter(page, "printstore")
+        expect(page, "#refusal", "usage")
+        assert play.lines() == lines and "After line" in page.inner_text("#notice")
+        page.fill("#command", "")
+        paste(page, "#command", "\n".join(pasted))
+        enter(page, "printStore 0")
+        expect(page, "#facts", "printStore 0 → menu:soup")
+        position = lines.index(following, lines.index(selected))
+        lines[position:position] = [*pasted, "printStore 0"]
+        assert (play.lines(), len(play.until_done())) == (lines, position + len(pasted) + 1)
+        assert page.is_hidden(UNDO)
+        page.click("#sentence")
+        rest = [[text.removesuffix(" both") for text in one] for one in go_to_the_end()]
+        assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]

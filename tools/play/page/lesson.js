@@ -31,11 +31,9 @@ function interrupts(step, entries, line) {
   const next = entries.slice(line).find(({ origin, plain }) => origin !== null && plain);
   if (!next || isComment(next.plain)) return false;
   if (step.start === undefined) return true;
-  const sinceOwn = entries.slice(
-    entries.findIndex(({ origin }) => origin === next.origin - 1),
-    line,
-  );
-  return sinceOwn.length > 0 && sinceOwn.every(({ plain }) => plain);
+  // It must split two commands that were adjacent in the lesson. After an empty line, it is an author's new step.
+  const previous = entries.findIndex(({ origin }) => origin === next.origin - 1);
+  return step.start <= previous && previous <= step.last && entries.slice(previous, line).every(({ plain }) => plain);
 }
 
 /** Returns the line with which a step begins to run. The user's commands begin none, unless they have an answer. */
@@ -62,10 +60,9 @@ function parseSteps(entries, title) {
       else question = withLine(question, text);
     } else {
       if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
-      Object.assign(steps.at(-1), { last: line, end: line }, directions);
-      if (origin !== null && steps.at(-1).start === undefined)
-        Object.assign(steps.at(-1), { start: line, firstKey: undefined });
-      steps.at(-1).firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
+      const current = Object.assign(steps.at(-1), { last: line, end: line }, directions);
+      if (origin !== null && current.start === undefined) Object.assign(current, { start: line, firstKey: undefined });
+      current.firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       question = "";
       directions = {};
     }
@@ -128,7 +125,9 @@ export class Lesson {
   }
 
   /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
-   *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
+   *  question awaits Run, `isOver` that its end is shown, and `taught` is the detail of the latest step that is not open.
+   *
+   *  That is the latest step that has begun by `line`, or whose question the user has asked for. */
   locate(playback, line) {
     const { steps } = this;
     const isAsked = (index) =>
@@ -137,7 +136,8 @@ export class Lesson {
     const index = steps.findLastIndex((step, index) => index === 0 || beginningOf(step) <= line || isAsked(index));
     const step = steps[index];
     const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
-    return step && { ...step, index, isOpen, taught: steps[index - isOpen].detail };
+    const isOver = playback.finished >= step?.end;
+    return step && { ...step, index, isOpen, isOver, taught: steps[index - isOpen].detail };
   }
 
   /** Moves what the user has read along with its steps, after an edit has added or removed some. An edit keeps the
@@ -170,11 +170,10 @@ export class Lesson {
       pages[index] = page;
       this.actions.redraw();
     };
-    const isFinished = ({ end }) => playback.finished >= end;
     const total = steps.findLastIndex(({ question, answer }) => question || answer);
     const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
     const paragraphs = paragraphsOf(step.question);
-    const isAnswered = isFinished(step) && Boolean(step.answer);
+    const isAnswered = step.isOver && Boolean(step.answer);
     const isAsking = !isAnswered && (index === 0 || !this.hasRun(step.start));
     const page = Math.min(isAsking ? (this.pages[index] ?? 0) : Infinity, paragraphs.length - 1);
     const content = {
@@ -208,7 +207,7 @@ export class Lesson {
 
     if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
     if (page < paragraphs.length - 1) return { ...content, label: "Next", forward: turnTo(this.pages, page + 1) };
-    if (!isFinished(step)) {
+    if (!step.isOver) {
       const waiting = this.commands(step).filter(({ state }) => state === WAITING);
       if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
       const coming = waiting.map((entry) => element("code", {}, shorten(labelOf(entry), 40)));
@@ -252,15 +251,23 @@ export class Lesson {
     this.actions.advance();
   }
 
+  /** Forgets what the user has read beyond a step that `locate` has returned, so that going on skips no page. */
+  returnTo({ index, isOver }) {
+    this.dismissed = index - 1;
+    this.pages.splice(index + 1);
+    this.answerPages.splice(isOver ? index + 1 : index);
+    this.actions.selectKey(null);
+  }
+
   /** Goes from a step's answer to its question, or from its question to the previous answer. */
   back(index) {
     const { first, start } = this.steps[index];
+    this.returnTo({ index, isOver: false });
     if (this.hasRun(start)) {
       this.ask(index);
       this.actions.goBack(start);
     } else {
       this.dismissed = index - 2;
-      this.actions.selectKey(null);
       if (this.hasRun(first)) this.actions.goBack(first);
     }
   }

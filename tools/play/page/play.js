@@ -79,9 +79,11 @@ const caption = new Caption({
 
 // -- actions --------------------------------------------------------------------------------------------------
 
+/** Executes the user's commands. At an earlier line of a lesson, the user returns to the step on the screen. */
 function run(commands) {
   flash = null;
-  return sender.run(commands);
+  const step = playback.rewound !== null && currentView().step;
+  return sender.run(commands, step && (() => caption.lesson.returnTo(step)));
 }
 
 /** Runs the next step of a lesson. A double click must not run two. */

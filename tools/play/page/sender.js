@@ -35,8 +35,10 @@ export class Sender {
   }
 
   /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
-   *  were accepted. `commands` is a list of lines or a builder (see commands.js). */
-  run(commands) {
+   *  were accepted. `commands` is a list of lines or a builder (see commands.js).
+   *
+   *  The lines after a selected one are removed. With `onReturn`, they wait instead, and it is called once they do. */
+  run(commands, onReturn) {
     const { timeline, playback } = this;
     const { age } = this.status();
     const { frame, rewound } = playback;
@@ -45,8 +47,12 @@ export class Sender {
     return this.#enqueueForScript(async () => {
       const isEarlier = rewound !== null && age === this.status().age; // in a new cluster, that line is the present
       const lines = linesIn(isEarlier ? frame.state : timeline.expected);
-      if (lines.length) await request("do", { lines, after: isEarlier ? frame.line + 1 : null });
-      else if (linesIn(frame.state).length) throw new Error(OUTDATED);
+      if (!lines.length) {
+        if (linesIn(frame.state).length) throw new Error(OUTDATED);
+      } else if (isEarlier && onReturn) {
+        await request("do", { lines, back_to: frame.line + 1 });
+        onReturn();
+      } else await request("do", { lines, after: isEarlier ? frame.line + 1 : null });
     });
   }
 
