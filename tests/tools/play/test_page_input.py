@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, expect, open_lesson, paste, press, shown, texts
+from support.play_page import centre, choose_file, drag, expect, open_lesson, paste, press, shown, texts
 from support.playing import INITIAL_LINES, PlayProcess
 
 
@@ -79,6 +79,35 @@ def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> No
     assert play.lines() == lines
     page.mouse.click(*centre(page, 10))
     page.keyboard.type("iced tea\n")
+    expect(page, "#lines", " iced tea")
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_diagram_takes_the_keys_from_a_field(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    page.mouse.click(*centre(page, 10))
+    stage = page.locator("#stage").bounding_box()
+    corner = stage["x"] + 5, stage["y"] + 5
+    for field, end, key, label in (
+        ("[name=key]", (corner[0] + 20, corner[1]), "PageDown", "Run"),
+        ("#command", corner, "PageUp", "Next"),
+    ):
+        page.click(field)
+        drag(page, corner, end)
+        press(page, key, label)
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_keys_after_a_click_on_a_client_in_a_lesson(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    page.mouse.click(*centre(page, 10))
+    for shortcut, key, label in (("Control+0", "PageDown", "Run"), ("Alt+9", "PageUp", "Next")):
+        page.keyboard.press(shortcut)
+        press(page, key, label)
+    page.keyboard.press("Enter")
+    expect(page, "#lines", " gold")
+    paste(page, "#inspector", "iced tea")
+    page.keyboard.press("Enter")
     expect(page, "#lines", " iced tea")
 
 

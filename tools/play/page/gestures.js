@@ -27,6 +27,7 @@ export class Gestures {
 
   onPress(press) {
     const { svg, lines, view } = this.picture;
+    document.activeElement.closest("input")?.blur(); // it would keep the presenter's keys
     if (press.button || !press.isPrimary || !view || press.target.closest(".message")) return;
     const start = this.point(press);
     const id = press.target.closest("[data-id]")?.dataset.id ?? null;

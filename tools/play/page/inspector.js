@@ -11,6 +11,14 @@ import { showFailure } from "./sender.js";
 const DEFAULT_KEY = "colour";
 const SUGGESTED_VALUES = ["gold", "skyblue", "tomato", "lightgreen", "orchid", "orange"];
 
+/** Returns whether a key enters or pastes text. AltGr, and Option on a Mac, make characters such as @. */
+function isTyping(event) {
+  const { key, altKey, ctrlKey, metaKey } = event;
+  if (!/^\S$/u.test(key)) return false;
+  if (event.getModifierState("AltGraph")) return true;
+  return ctrlKey || metaKey ? key.toLowerCase() === "v" : !(altKey && /\w/.test(key));
+}
+
 function field(name) {
   const input = element("input", {
     name,
@@ -53,7 +61,9 @@ export class Inspector {
     const close = button("×", onClose, { "aria-label": "Close" });
     this.box.append(element("h2", {}, this.title, close), this.form, this.details);
     this.box.addEventListener("keydown", (event) => {
-      if (event.target === this.box && !this.form.hidden && /^\S$/u.test(event.key)) this.focusValue();
+      const isForValue = event.target === this.box && !this.form.hidden;
+      if (isForValue && event.key === "Enter") this.form.requestSubmit();
+      else if (isForValue && isTyping(event)) this.focusValue(); // which then gets the key
       if (event.key !== "Escape" || this.box.hidden) return;
       event.stopPropagation();
       onClose();
@@ -70,8 +80,8 @@ export class Inspector {
     else this.suggestValue();
   }
 
-  /** Fills in an unused value, so that Put works at once and typing replaces it. After a click in a lesson, the field
-   *  gets the focus only when the user types, because it would take the presenter's keys. */
+  /** Fills in an unused value, so that Enter puts it and typing replaces it. After a click in a lesson, the field gets
+   *  the focus only when the user types, because it would take the presenter's keys. */
   suggestValue(previous) {
     const used = new Set([previous, ...this.view.timeline.entries.map(({ value }) => value)]);
     this.value.value = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${this.view.timeline.entries.length}`;
