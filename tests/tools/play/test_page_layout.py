@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
+import pytest
 from support.pages import resize
-from support.play_page import LAPTOP, OVERLAPS, assert_unmoved, open_lesson, places, run_step, shown
-from support.playing import PlayProcess
+from support.play_page import LAPTOP, OVERLAPS, PHONE, assert_unmoved, expect, open_lesson, places, run_step, shown
+from support.playing import INITIAL_LINES, PlayProcess
 
 
 def test_kill_and_revival_move_no_node(page: Any, play: PlayProcess) -> None:
@@ -32,6 +34,22 @@ def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess
     before = places(page)
     shown(page, len(play.do("killServer 2")))
     assert_unmoved(before, places(page))
+
+
+@pytest.mark.parametrize("size", [LAPTOP, PHONE], ids=["laptop", "phone"])
+def test_notices_leave_the_diagram_alone(size: dict[str, int], page: Any, play: PlayProcess) -> None:
+    def check(act: Callable[[], object], text: str) -> None:
+        before = page.locator("#stage").bounding_box()
+        act()
+        expect(page, "#notice", text)
+        stage, notice = page.evaluate("[stage, notice].map(node => node.getBoundingClientRect().toJSON())")
+        assert notice["left"] >= stage["right"] or notice["top"] >= stage["bottom"]
+        assert (stage["width"], stage["height"]) == (before["width"], before["height"])
+
+    resize(page, size)
+    check(lambda: play.do("stabilize", after=INITIAL_LINES - 1), "Undo")
+    open_lesson(page, play, "5-chain")
+    check(lambda: page.click("#save"), "Saved")
 
 
 def test_lesson_folds_what_free_play_shows(page: Any, play: PlayProcess) -> None:

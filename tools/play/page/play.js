@@ -235,7 +235,7 @@ function render() {
   if (isAtRest) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
-/** Draws the notices below the picture, each given as {text, label, action} or null. One that stays keeps its button. */
+/** Draws the notices, each given as {text, label, action} or null. One that stays keeps its button. */
 function renderNotices(notices) {
   byId("notice").hidden = !notices.some(Boolean);
   for (const [index, notice] of notices.entries()) {
