@@ -79,8 +79,10 @@ def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess)
     page.click("#add-server")
     page.click("#gossip")
     expect(page, "#notice", "Replaying")
-    enter(page, "get 10 typed")
-    expect(page, "#lines", "get 10 typed")
+    enter(page, *(f"get 10 key{number}" for number in range(6)))
+    expect(page, "#lines", "get 10 key5")
+    bottom = "node => node.getBoundingClientRect().bottom - lines.getBoundingClientRect().bottom"
+    assert page.locator("#lines code").last.evaluate(bottom) <= 0
     assert play.is_running(SLOW_PUT[-1])
     page.click("#sentence")
     page.keyboard.press("PageUp")

@@ -189,6 +189,7 @@ function currentView() {
     keys,
     key,
     format,
+    isSlow,
     showsClocks,
     showsSiblings,
     showsTimers: status.gossip || playback.isWaitingForGossip,

@@ -3,6 +3,7 @@
 import { moveFocus } from "../../report/page/focus.js";
 import { moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
+import { QUEUED } from "./timeline.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
 const MAX_FOLDED_IDS = 8;
@@ -86,16 +87,19 @@ export class ScriptList {
     }
     for (const { node } of this.rows.splice(ranges.length)) node.remove();
     if (focused) moveFocus(this.list.querySelector(`[data-index="${focused}"]`), { preventScroll: true });
-    const progress = `${finished} ${command} ${lastLine}`;
-    if (progress !== this.progress && playback.rewound === null) this.scrollDown();
+    const isHeldUp = ({ state, origin }) => view.isSlow && state === QUEUED && origin === null;
+    const heldUp = ranges.findLastIndex(({ last }) => isHeldUp(timeline.entries[last]));
+    const progress = `${finished} ${command} ${lastLine} ${heldUp}`;
+    if (progress !== this.progress && playback.rewound === null) this.scrollDown(this.rows[heldUp]?.node);
     this.progress = progress;
     if (command >= 0 && command <= finished) this.announce(command);
   }
 
-  /** Scrolls to the end, or as far as leaves the current line in view. */
-  scrollDown() {
-    const current = this.list.querySelector("[aria-current]");
-    this.list.scrollTop = current ? current.offsetTop - this.list.firstChild.offsetTop : this.list.scrollHeight;
+  /** Scrolls to the end, or as far as leaves a row in view: the user's latest command if a slow one holds it up, and
+   *  otherwise the current line. */
+  scrollDown(heldUp) {
+    const row = heldUp ?? this.list.querySelector("[aria-current]");
+    this.list.scrollTop = row ? row.offsetTop - this.list.firstChild.offsetTop : this.list.scrollHeight;
   }
 
   /** Yields the lines of each row as {first, last, canFold}. */
