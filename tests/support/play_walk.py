@@ -1,7 +1,7 @@
 """A random user of the page of `daadkvs play`, who checks after each action that it did no more than it should.
 
 The script and the place come from the server, and the links from a model of the commands, so nothing here relies on the
-page's own state. Most actions don't wait for the animation of earlier ones.
+page's own state. Most actions don't wait for the animation of earlier ones, and some don't wait for the cluster.
 """
 
 from __future__ import annotations
@@ -15,7 +15,11 @@ from support.pages import wait_for_frame
 from support.play_page import UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
 from tools.dev.driver import wait_until
-from tools.play.live_script import HEADER
+from tools.play.live_script import DONE, HEADER, WAITING
+
+SLOW_PUT = "put 51 tea slow"
+SLOW_LINES = ["joinClient 51 {}", "shapeConnection 51 {} 60s", SLOW_PUT]
+"""On a running server, these take two minutes."""
 
 WATCH_REQUESTS = """{
     const { fetch } = window;
@@ -36,7 +40,7 @@ WATCH_REQUESTS = """{
 
 
 class Script(NamedTuple):
-    """The lines that have run, and those that wait."""
+    """The lines that have run or are about to, and those that wait."""
 
     done: list[str]
     waiting: list[str]
@@ -74,16 +78,23 @@ class PlayWalk:
         self.is_lesson = bool(self.script.waiting)
         self.before_branch: Script | None = None
 
-    def walk(self, count: int) -> None:
+    def walk(self, count: int, has_slow_command: bool) -> None:
         actions = [self.reload, self.reopen, self.other_tab, self.leave_editor, self.escape, self.paste_a_typo]
         actions += [self.type_or_paste, self.edit, self.undo, self.use_fields, self.move_client, self.click_link] * 2
         actions += [self.use_control, self.animate, self.select_line, self.use_button] * 3
         actions += [self.press_keys] * (8 if self.is_lesson else 2)
-        for action in self.rng.choices(actions, k=count):
-            print(action.__name__)  # pytest shows the walk if it fails
-            action()
-            assert self.settle() == self.script, "the script or the place has changed"
-            assert self.page.is_visible(UNDO) == bool(self.before_branch), "Undo lasts until the script changes"
+        chosen = self.rng.choices(actions, k=count)
+        if has_slow_command:
+            start = self.rng.randrange(count - 5)
+            chosen[start : start + 5] = [self.act_during_a_slow_command]
+        for action in chosen:
+            self.perform(action)
+
+    def perform(self, action: Callable[[], None]) -> None:
+        print(action.__name__)  # pytest shows the walk if it fails
+        action()
+        assert self.settle() == self.script, "the script or the place has changed"
+        assert self.page.is_visible(UNDO) == bool(self.before_branch), "Undo lasts until the script changes"
 
     # -- observing and pointing ------------------------------------------------------------------------------
 
@@ -92,15 +103,33 @@ class PlayWalk:
 
         def is_quiet() -> bool:
             revision = self.play.post("news", seen=0)["revision"]
-            self.play.until_done()
+            self.count_released()
             self.page.wait_for_function("revision => !traffic.pending && traffic.seen >= revision", arg=revision)
             return self.play.post("news", seen=revision)["revision"] == revision
 
         wait_until(is_quiet, "the end of the page's requests")
         wait_for_frame(self.page)
         lines = [HEADER if line.startswith(HEADER) else line for line in self.play.lines()]
-        count = len(self.play.until_done())
+        count = self.count_released()
         return Script(lines[:count], lines[count:])
+
+    def count_released(self) -> int:
+        """Wait until the cluster is idle or has reached the slow put, and count the lines that are not waiting."""
+        while True:
+            update = self.play.post("news", seen=0)
+            released = [entry for entry in update["entries"].values() if entry["state"] != WAITING]
+            pending = [entry["text"] for entry in released if entry["state"] != DONE]
+            assert not any(one["text"] == SLOW_PUT and one["state"] == DONE for one in released), "the page has waited"
+            if not pending or self.play.is_running(SLOW_PUT):
+                return len(released)
+            self.play.post("news", seen=update["revision"], wait=True)
+
+    def lesson_page(self) -> list[str] | None:
+        """Return the text of a lesson's page, unless the picture has yet to reach the present."""
+        present = f'html[data-shown="{len(self.play.executed())}"]'
+        if not self.is_lesson or not self.page.locator(present).count() or self.page.inner_text("#go-on") == "Skip":
+            return None
+        return [text.replace(" pasted", "") for text in texts(self.page, "#context, #sentence")]
 
     def pick(self, selector: str, attribute: str) -> str | None:
         """Let the picture come to rest, unless it is paused, and return an attribute of a random element."""
@@ -129,20 +158,38 @@ class PlayWalk:
     def add_lines(self, act: Callable[[], object], expected: list[str] | None = None) -> list[str]:
         """Check that an action only adds lines, at the selected one. Without *expected*, each must have an effect."""
         selected = self.page.text_content("#notice").partition("After line ")[2].partition(".")[0]
-        before = self.script
+        before, caption = self.script, self.lesson_page()
+        step = self.page.inner_text("#topic").split(" · ")[:2]
         act()
         after = self.script = self.settle()
         if not expected and after == before:
             return []
         kept = int(selected) if selected else len(before.done)
+        is_branch = selected and not self.is_lesson
+        while not is_branch and kept < len(before.done) and before.done[kept][:1] in ("", "#"):
+            kept += 1
         assert after.done[:kept] == before.done[:kept], "earlier lines were lost"
-        assert after.waiting == ([] if selected else before.waiting), "the lesson has moved"
-        self.before_branch = before if selected else None
+        assert after.waiting == ([] if is_branch else before.done[kept:] + before.waiting), "later lines were lost"
+        self.before_branch = before if is_branch else None
+        if caption or (selected and self.is_lesson):
+            self.check_detour(caption, step, after.done[kept:])
         if expected:
             assert after.done[kept:] == expected, "the page did not do what was typed"
         for end in () if expected else range(kept, len(after.done)):
             assert topology(after.done[: end + 1]) != topology(after.done[:end]), "a command is out of date"
         return after.done[kept:]
+
+    def check_detour(self, caption: list[str] | None, step: list[str], lines: list[str]) -> None:
+        """Check that the user's lines have left a lesson on its page, or at least its step, and show their result."""
+        if not self.play.is_running(SLOW_PUT):
+            self.page.evaluate("dispatchEvent(new KeyboardEvent('keydown', {key: 'Escape'}))")  # skips the animation
+            self.page.locator(f'html[data-shown="{len(self.script.done)}"]').wait_for()
+            if lines[-1].startswith(("get", "printStore")):
+                assert f"{lines[-1]} → " in self.page.inner_text("#facts"), "the result is not shown"
+        if caption:
+            assert self.lesson_page() in (caption, None), "a command has turned the page"
+        elif step[-1].startswith("step"):
+            assert step[-1].partition(" of")[0] in self.page.inner_text("#topic"), "a command has left the step"
 
     # -- actions that must not change the script ---------------------------------------------------------------
 
@@ -189,6 +236,8 @@ class PlayWalk:
     # -- actions that add lines ------------------------------------------------------------------------------
 
     def type_or_paste(self) -> None:
+        if self.is_lesson:
+            self.pick("#go-on", "id")
         lines = self.rng.sample(["put 10 tea green", "get 10 tea", "stabilize", "printStore 0"], 2)
         if self.rng.random() < 0.5:
             self.add_lines(lambda: enter(self.page, lines[0]), lines[:1])
@@ -225,8 +274,35 @@ class PlayWalk:
             self.add_lines(lambda: self.page.mouse.click((x1 + x2) / 2, (y1 + y2) / 2))
 
     def other_tab(self) -> None:
+        caption = self.lesson_page()
         self.play.do("printStore 1")
         self.script, self.before_branch = self.script._replace(done=[*self.script.done, "printStore 1"]), None
+        if caption:
+            self.settle()
+            self.check_detour(caption, [], ["printStore 1"])
+
+    def act_during_a_slow_command(self) -> None:
+        """Give commands, go back or open the script, and remove the slow lines, all before those have ended."""
+        if not (running := topology(self.script.done)[0]):
+            return
+        self.escape()
+        slow = [line.format(min(running)) for line in SLOW_LINES]
+        self.play.start(*slow)
+        self.script, self.before_branch = self.script._replace(done=self.script.done + slow), None
+        self.settle()
+        self.perform(self.use_button)
+        self.perform(self.rng.choice([self.type_or_paste, self.use_fields, self.move_client, self.click_link]))
+        self.perform(self.rng.choice([self.reopen, self.go_back] if self.is_lesson else [self.reopen, self.reload]))
+        self.script = Script(*([line for line in lines if line not in slow] for lines in self.script))
+        edit(self.page, "\n".join(self.play.lines()), "\n".join(self.script.done + self.script.waiting))
+
+    def go_back(self) -> None:
+        for _ in range(5):  # some presses only return to an earlier paragraph
+            if SLOW_PUT in self.script.waiting or self.page.is_disabled("#go-back"):
+                return
+            self.use("#go-back")
+            self.follow_lesson()
+        raise AssertionError("Back does nothing")
 
     # -- actions that replace lines, or move in them -----------------------------------------------------------
 

@@ -85,6 +85,10 @@ class PlayProcess:
         entries = self.post("news", seen=0)["entries"].values()
         return any((entry["text"], entry["state"]) == (line, RUNNING) for entry in entries)
 
+    def executed(self) -> list[dict[str, Any]]:
+        """Return the entries that are done, without waiting for any."""
+        return [entry for entry in self.post("news", seen=0)["entries"].values() if entry["state"] == DONE]
+
     def lines(self) -> list[str]:
         """Return the script, including the lines that are waiting."""
         return [entry["text"] for entry in self.post("news", seen=0)["entries"].values()]

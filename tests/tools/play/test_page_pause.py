@@ -79,6 +79,7 @@ def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess)
     page.click("#add-server")
     page.click("#gossip")
     expect(page, "#notice", "Replaying")
+    play.until_running(SLOW_PUT[-1])
     enter(page, *(f"get 10 key{number}" for number in range(6)))
     expect(page, "#lines", "get 10 key5")
     bottom = "node => node.getBoundingClientRect().bottom - lines.getBoundingClientRect().bottom"

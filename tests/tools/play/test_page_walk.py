@@ -21,4 +21,4 @@ def test_walk(walk_seed: int, play: PlayProcess, chromium: Any, tmp_path: Path) 
     if start == "exercise":
         play.do("# Answer: my own")
     with visited(chromium, play.address, reduced_motion="no-preference" if walk_seed % 2 else "reduce") as page:
-        PlayWalk(page, play, walk_seed, tmp_path).walk(30)
+        PlayWalk(page, play, walk_seed, tmp_path).walk(30, has_slow_command=walk_seed % 4 < 2)
