@@ -64,7 +64,7 @@ This covers what 0.6.0 added, and was recorded with commit fb9a8d8:
 |-----------------|----------------------------------------------------------------------------------------------------|
 | changed_code.sh | docs/change-the-store.md: See what the code does; docs/reference.md: Gossip in scripts             |
 
-The last requests of play_http.py cover what 0.7.18 added, and were recorded with commit a675c28.
+The last requests of play_http.py cover what 0.7.18 and 0.7.19 added, and were recorded with a675c28 and 2da0232.
 
 The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.

@@ -122,6 +122,8 @@ try:
     print("undo", post("/news", seen=0)["branch"], [entry["text"] for entry in executed()])
     post("/write", text=lesson)
     print("no place", len(executed()))
+    post("/do", lines=["stabilize"], back_to=1)
+    print("back to", [entry["text"] for entry in executed()], post("/news", seen=0)["count"])
 finally:
     play.send_signal(signal.SIGINT)
     print("status", play.wait())
