@@ -91,8 +91,9 @@ def test_no_key_loses_input(tmp_path: Path, place: str) -> None:
         for number, (keys, text) in enumerate(cases.items()):
             terminal.type(f"hello{move}{text}WORLD\r")
             terminal.type(f"mark-{number}\r")
-            terminal.until(partial(_ends_with, history, f"mark-{number}\n"), f"the end of {keys}")
-            terminal.until_prompt()
+            # The screen may still show an earlier empty prompt. Between two prompts, Ctrl-\ would send SIGQUIT.
+            end = [f"error: unknown command: mark-{number}", PROMPT.rstrip()]
+            terminal.until(partial(_ends_with, terminal, end), f"the end of {keys}")
             entered = history.read_text("utf-8", "surrogateescape")
             lines = "".join(entered[before:].splitlines()[:-1])
             before = len(entered)
@@ -141,11 +142,8 @@ def test_emacs_prefixes_are_disabled(tmp_path: Path) -> None:
             assert shown == (f"hello{letter} world" if keys != "\x1b[1;2D" else "hell worldo"), keys
 
 
-def _ends_with(path: Path, text: str) -> bool:
-    try:
-        return path.read_text("utf-8", "surrogateescape").endswith(text)
-    except FileNotFoundError:
-        return False
+def _ends_with(terminal: Terminal, lines: list[str]) -> bool:
+    return terminal.lines[-len(lines) :] == lines
 
 
 def _is_subsequence(word: str, text: str) -> bool:
