@@ -6,7 +6,6 @@ import os
 import re
 import signal
 import stat
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -93,7 +92,7 @@ def test_no_key_loses_input(tmp_path: Path, place: str) -> None:
             terminal.type(f"mark-{number}\r")
             # The screen may still show an earlier empty prompt. Between two prompts, Ctrl-\ would send SIGQUIT.
             end = [f"error: unknown command: mark-{number}", PROMPT.rstrip()]
-            terminal.until(partial(_ends_with, terminal, end), f"the end of {keys}")
+            terminal.until(lambda end=end: terminal.lines[-2:] == end, f"the end of {keys}")
             entered = history.read_text("utf-8", "surrogateescape")
             lines = "".join(entered[before:].splitlines()[:-1])
             before = len(entered)
@@ -140,10 +139,6 @@ def test_emacs_prefixes_are_disabled(tmp_path: Path) -> None:
             terminal.until_prompt(count + 1)
             shown = terminal.lines[-3].removeprefix("daadkvs> ")
             assert shown == (f"hello{letter} world" if keys != "\x1b[1;2D" else "hell worldo"), keys
-
-
-def _ends_with(terminal: Terminal, lines: list[str]) -> bool:
-    return terminal.lines[-len(lines) :] == lines
 
 
 def _is_subsequence(word: str, text: str) -> bool:
