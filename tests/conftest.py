@@ -27,7 +27,7 @@ pytest.register_assert_rewrite("support.command_pairs", "support.play_walk")
 from support import forking, missing_packages
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
-from support.command_pairs import CommandPair
+from support.command_pairs import CommandPair, needs_test
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders, full_device
@@ -72,6 +72,7 @@ if HAS_HYPOTHESIS := bool(find_spec("hypothesis")):
 
 
 TESTS = Path(__file__).resolve().parent
+COMMANDS = Path(__file__).with_name("commands")  # not resolved, like the paths that pytest collects
 
 SEARCHES = {"seeds": 6, "schedules": 600, "hosts": 0, "search": False}
 """Options that make tests search for longer, with their defaults."""
@@ -155,11 +156,17 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPair | None:
-    return CommandPair.from_parent(parent, path=file_path) if file_path.match("tests/commands/*.txt") else None
+    is_pair = file_path.is_relative_to(COMMANDS) and needs_test(file_path)
+    return CommandPair.from_parent(parent, path=file_path) if is_pair else None
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Don't even import a module whose tests are all long, unless --all is given. Each worker would have to."""
+    """Enter every folder in tests/commands/, even one such as build/ that pytest would skip.
+
+    Don't even import a module whose tests are all long, unless --all is given. Each worker would have to.
+    """
+    if collection_path.is_relative_to(COMMANDS) and any(map(collection_path.match, config.getini("norecursedirs"))):
+        return False
     if config.option.all or not collection_path.match("test_*.py"):
         return None
     return bool(re.search(r"^pytestmark = \[?pytest\.mark\.long", collection_path.read_text(), re.MULTILINE)) or None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,8 @@ from tools.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 
+SCRIPT, RIGHT, WRONG = "joinServer 0\njoinClient 5 0\nget 5 k\n", "k:ERR_KEY\n", "k:v\n"
+
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
@@ -26,8 +29,8 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
         shutil.copy(ROOT / name, folder / name)
     (folder / "tests/test_two.py").write_text("import pytest\ndef test_a(): ...\n@pytest.mark.long\ndef test_b(): ...")
     (folder / "tests/commands").mkdir()
-    for name, output in (("right", "k:ERR_KEY\n"), ("wrong", "k:v\n")):
-        (folder / f"tests/commands/{name}.txt").write_text("joinServer 0\njoinClient 5 0\nget 5 k\n")
+    for name, output in (("right", RIGHT), ("wrong", WRONG)):
+        (folder / f"tests/commands/{name}.txt").write_text(SCRIPT)
         (folder / f"tests/commands/{name}.out").write_text(output)
     return folder
 
@@ -47,6 +50,25 @@ def test_selection(project: Path, arguments: str, summary: str) -> None:
     printed = subprocess.run(command, cwd=project, capture_output=True, text=True).stdout
     assert printed.splitlines()[-1].startswith(f"{summary} in "), printed
     assert ("--all adds" in printed) == ("deselected" in summary)
+
+
+def test_no_pair_is_skipped(project: Path, tmp_path: Path) -> None:
+    copy = shutil.copytree(project, tmp_path / "project")
+    wrong = [f"{folder}/wrong" for folder in ("mine", "mine/deeper", "build", ".hidden")]  # pytest skips the last two
+    files = {f"{name}.txt": SCRIPT for name in wrong} | {f"{name}.out": WRONG for name in wrong}
+    files |= {"mine/test_bytes.txt": f"# caf\xe9\n{SCRIPT}", "mine/test_bytes.out": RIGHT, "mine/README.md": ""}
+    files |= {"a.in": SCRIPT, "a.out": RIGHT, "mine/b.txt": SCRIPT}
+    files |= {"c.TXT": SCRIPT, "c.out": WRONG, "d.TXT": SCRIPT, "d.OUT": WRONG}  # wrong even if the disk ignores case
+    for name, text in files.items():
+        path = copy / "tests/commands" / name
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text, "latin-1")
+    printed = subprocess.run([sys.executable, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True).stdout
+    failed, passed = (
+        {*re.findall(rf"(?m)^{word} tests/commands/(.*?)\.\w+::", printed)} for word in ("FAILED", "PASSED")
+    )
+    assert (failed, passed) == ({"wrong", *wrong, "a", "mine/b", "c", "d"}, {"right", "mine/test_bytes"}), printed
+    assert "commands/a.txt is missing" in printed and "commands/mine/b.out is missing" in printed
 
 
 def pytest_without(packages: list[str], project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
