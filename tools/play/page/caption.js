@@ -7,7 +7,8 @@
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, update } from "./elements.js";
 import { hint, isUntouched } from "./hints.js";
-import { Lesson } from "./lesson.js";
+import { lessonCaption } from "./lesson-caption.js";
+import { LessonPlace } from "./lesson-place.js";
 
 const MAX_FACTS = 6;
 
@@ -15,7 +16,7 @@ const MAX_FACTS = 6;
 const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part));
 
 export class Caption {
-  /** `actions` has the functions showFirstLesson and showSolution, and those that Lesson needs. */
+  /** `actions` has the functions showFirstLesson and showSolution, and those that LessonPlace and lessonCaption need. */
   constructor(actions) {
     this.actions = actions;
     this.reset();
@@ -23,13 +24,14 @@ export class Caption {
 
   /** Forgets the progress in the previous script. */
   reset() {
-    this.lesson = new Lesson(this.actions);
+    this.place = new LessonPlace(this.actions);
     this.progress = null;
   }
 
   content(view) {
     const { exercise, lesson } = view.status;
-    return (exercise ? this.exercise(view) : lesson && this.lesson.content(view)) || this.hint(view);
+    if (exercise) return this.exercise(view);
+    return (lesson && lessonCaption(view, this.place, this.actions)) || this.hint(view);
   }
 
   render(view) {

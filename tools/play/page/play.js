@@ -11,7 +11,7 @@ import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
-import { TIMESTAMPS, WRITE_CLOCKS } from "./lesson.js";
+import { TIMESTAMPS, WRITE_CLOCKS } from "./lesson-steps.js";
 import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
@@ -55,7 +55,7 @@ const send = sender.send.bind(sender);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
-  place: () => caption.lesson.place,
+  place: () => caption.place.linesPassed,
   isUnsaved: () => status.unsaved,
   lesson: () => status.name,
   replace: sender.replace.bind(sender),
@@ -83,7 +83,7 @@ const caption = new Caption({
 function run(commands) {
   flash = null;
   const step = playback.rewound !== null && currentView().step;
-  return sender.run(commands, step && (() => caption.lesson.returnTo(step)));
+  return sender.run(commands, step && (() => caption.place.returnTo(step)));
 }
 
 /** Runs the next step of a lesson. A double click must not run two. */
@@ -165,7 +165,7 @@ function currentKey(entries, keys, step) {
 function currentView() {
   const { state } = playback;
   const { line } = playback.active ?? playback.frame;
-  const step = isLesson() ? caption.lesson.locate(playback, line) : null;
+  const step = isLesson() ? caption.place.locate(playback, line) : null;
   if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail !== TIMESTAMPS;
   directedDetail = step?.detail;
   const { showsClocks } = playback;
@@ -299,7 +299,7 @@ function onUpdate(latest) {
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
-  if (isLesson()) caption.lesson.follow(timeline.entries, latest.title);
+  if (isLesson()) caption.place.follow(timeline.entries, latest.title);
   timeNextLine();
   playback.follow(latest);
 }

@@ -1,0 +1,116 @@
+// Words the caption of a lesson. Each step is shown twice: as a question before its commands run, and with its answer
+// afterwards. A question or an answer of several paragraphs is shown one paragraph at a time.
+
+import { button, element, seconds, shorten } from "./elements.js";
+import { ANSWER } from "./lesson-steps.js";
+import { labelOf, outputOf } from "./script.js";
+import { WAITING } from "./timeline.js";
+
+// What may make a run differ from the lesson, as in ../original_lesson.py.
+const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure", disk: "the intact disk" };
+
+const paragraphsOf = (text) => text.trim().split(/\s*\n\s*/);
+
+function outputFact(entry) {
+  const output = outputOf(entry);
+  if (!output.length) return [];
+  const text = shorten(output.map((line) => line.text).join(", "), 70);
+  return element("code", {}, `${shorten(entry.text, 24)} → `, element("b", { class: output[0].kind }, text));
+}
+
+/** Describes the transfers of a step so far: when gossip made each, or else its version vector if the step names the server. */
+function hopFacts({ timeline, playback, format }, { first, puller }) {
+  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= first);
+  const hops = frames.flatMap(({ notes }) => notes).filter(({ kind, writes }) => kind === "exchange" && writes.length);
+  const fact = (text, detail) => element("span", { class: "hop" }, text, element("b", {}, detail));
+  return hops.flatMap(({ from, to, elapsed, vector }) => {
+    if (elapsed !== undefined) return fact(`gossip: ${from} → ${to} after `, seconds(elapsed));
+    return to === puller ? fact(`server ${to} pulls with the version vector `, format.text(vector)) : [];
+  });
+}
+
+/** Returns an answer, and says so if the cluster on the screen did something else. */
+function qualifiedAnswer(answer, { altered_by: causes, same_output: isSame }) {
+  if (!causes || isSame) return answer;
+  const names = causes.map((cause) => CAUSES[cause]).join(" or ");
+  const verb = isSame === null ? "may have changed" : "changed";
+  const subject = names[0].toUpperCase() + names.slice(1);
+  return `${subject} ${verb} this result. Without ${names}: ${answer.slice(ANSWER.length).trimStart()}`;
+}
+
+function caveat({ status, timeline }) {
+  const isAdded = ({ origin, type, f }) => origin === null && type === "ok" && f !== "printStore";
+  if (timeline.entries.some(isAdded)) return " · the text ignores your commands";
+  return status.gossip ? " · gossip may change the output" : "";
+}
+
+/** Returns the caption (see caption.js) for the view's step, or null if there is none. `place` is a LessonPlace, and
+ *  `actions` has the functions nextLesson, redraw and showLessons. */
+export function lessonCaption(view, place, actions) {
+  const { status, playback, step } = view;
+  if (!step) return null;
+  const { steps } = place;
+  const { index } = step;
+  const turnTo = (pages, page) => () => {
+    pages[index] = page;
+    actions.redraw();
+  };
+  const total = steps.findLastIndex(({ question, answer }) => question || answer);
+  const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
+  const paragraphs = paragraphsOf(step.question);
+  const isAnswered = step.isOver && Boolean(step.answer);
+  const isAsking = !isAnswered && (index === 0 || !place.hasRun(step.start));
+  const page = Math.min(isAsking ? (place.pages[index] ?? 0) : Infinity, paragraphs.length - 1);
+  const content = {
+    step,
+    topic: index <= total ? title + caveat(view) : title,
+    sentence: paragraphs[page] || (index > total ? "The lesson is over. Keep experimenting, or try an exercise." : ""),
+    facts: [
+      ...hopFacts(view, step),
+      ...place.commands({ ...step, last: Math.min(step.last, playback.finished) }).flatMap(outputFact),
+    ],
+    result: place
+      .commands({ first: step.last + 1, last: playback.finished })
+      .flatMap(outputFact)
+      .at(-1),
+    back: index > 0 ? () => place.back(index) : null,
+  };
+  if (isAsking && page > 0) content.back = turnTo(place.pages, page - 1);
+  const answers = paragraphsOf(step.answer);
+  const answerPage = isAnswered ? Math.min(place.answerPages[index] ?? 0, answers.length - 1) : 0;
+  if (answerPage > 0) {
+    Object.assign(content, {
+      sentence: answers[answerPage],
+      back: turnTo(place.answerPages, answerPage - 1),
+    });
+  } else if (isAnswered) {
+    Object.assign(content, {
+      context: paragraphs[page],
+      sentence: qualifiedAnswer(answers[0], place.entries[step.end]),
+    });
+  }
+
+  if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
+  if (page < paragraphs.length - 1) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
+  if (!step.isOver) {
+    const waiting = place.commands(step).filter(({ state }) => state === WAITING);
+    if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
+    const coming = waiting.map((entry) => element("code", {}, shorten(labelOf(entry), 40)));
+    const facts = [...content.facts.slice(-1), ...coming];
+    return { ...content, facts, label: "Run", forward: () => place.run(index) };
+  }
+  if (answerPage < answers.length - 1) {
+    return { ...content, label: "Next", forward: turnTo(place.answerPages, answerPage + 1) };
+  }
+  const hasMore = index < total || (steps[index + 1] && !place.hasRun(steps.at(-1).last));
+  if (hasMore) return { ...content, label: "Next", forward: () => place.ask(index + 1) };
+  const { nextLesson, showLessons } = actions;
+  const forward = nextLesson();
+  if (!forward) return { ...content, label: "More", action: showLessons };
+  return {
+    ...content,
+    facts: [button("Lessons and exercises", showLessons), ...content.facts],
+    label: "Next lesson",
+    forward,
+  };
+}

@@ -1,0 +1,104 @@
+// Keeps the reader's place in a lesson: the step, and how much of its question and answer has been read.
+
+import { beginningOf, parseSteps } from "./lesson-steps.js";
+import { WAITING } from "./timeline.js";
+
+export class LessonPlace {
+  dismissed = -1; // the last step whose answer the user has read
+  pages = []; // for each step, the paragraph of its question that the user has reached
+  answerPages = []; // the same for its answer
+  reached = -1; // the last step that has begun to run
+  steps = [];
+  entries = [];
+
+  /** `actions` has the functions advance, goBack and selectKey. */
+  constructor(actions) {
+    this.actions = actions;
+  }
+
+  /** Reads the steps again, after the script has changed or moved on. */
+  follow(entries, title) {
+    const steps = parseSteps(entries, title);
+    const reached = steps.findLastIndex((step) => entries[beginningOf(step)]?.state > WAITING);
+    if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
+    Object.assign(this, { steps, reached, entries, dismissed: Math.min(this.dismissed, steps.length - 2) });
+  }
+
+  /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
+   *  question awaits Run, `isOver` that its end is shown, and `taught` is the detail of the latest step that is not open.
+   *
+   *  That is the latest step that has begun by `line`, or whose question the user has asked for. */
+  locate(playback, line) {
+    const { steps } = this;
+    const isAsked = (index) =>
+      this.dismissed >= index - 1 &&
+      (playback.rewound === null ? playback.finished >= steps[index - 1].end : steps[index].first <= line);
+    const index = steps.findLastIndex((step, index) => index === 0 || beginningOf(step) <= line || isAsked(index));
+    const step = steps[index];
+    const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
+    const isOver = playback.finished >= step?.end;
+    return step && { ...step, index, isOpen, isOver, taught: steps[index - isOpen].detail };
+  }
+
+  /** Moves what the user has read along with its steps, after an edit has added or removed some. An edit keeps the
+   *  place, so the step that was reached has moved by as many steps as were added before it: that is the `shift`. */
+  renumber(shift) {
+    const moved = (pages) => (shift < 0 ? pages.slice(-shift) : [...Array(shift), ...pages]);
+    this.dismissed += shift;
+    this.pages = moved(this.pages);
+    this.answerPages = moved(this.answerPages);
+  }
+
+  /** The number of lines that the user has passed, which an edit keeps. Usually these are all the lines that have run.
+   *  But a step runs together with the comments of the next question, which count only once it has been asked. */
+  get linesPassed() {
+    const [step, next] = [this.steps[this.reached], this.steps[this.reached + 1]];
+    const isAtAnswer = step && next && this.dismissed < this.reached && !this.hasRun(next.first);
+    if (!isAtAnswer) return this.entries.length; // the server counts no line that is waiting
+    // Without an answer, the line after the commands is passed too, so that a command that is added to them runs.
+    const lastPassed = step.answer ? step.end : step.last + 1;
+    return lastPassed + 1;
+  }
+
+  commands({ first, last }) {
+    return this.entries.slice(first, last + 1).filter(({ plain }) => plain);
+  }
+
+  hasRun(line) {
+    return this.entries[line]?.state > WAITING;
+  }
+
+  /** Shows the question of a step, and the key that it is about. */
+  ask(index) {
+    const { key, firstKey, first, start } = this.steps[index];
+    const lastRun = this.entries.slice(0, start ?? first).findLastIndex(({ state }) => state !== WAITING);
+    this.dismissed = index - 1;
+    this.actions.selectKey(key ?? firstKey, lastRun);
+  }
+
+  run(index) {
+    this.dismissed = index - 1;
+    this.actions.advance();
+  }
+
+  /** Forgets what the user has read beyond a step that `locate` has returned, so that going on skips no page. */
+  returnTo({ index, isOver }) {
+    this.dismissed = index - 1;
+    this.pages.splice(index + 1);
+    this.answerPages.splice(isOver ? index + 1 : index);
+    this.actions.selectKey(null);
+  }
+
+  /** Goes from a step's answer to its question, or from its question to the previous answer. */
+  back(index) {
+    const { first, start } = this.steps[index];
+    this.returnTo({ index, isOver: false });
+    if (this.hasRun(start)) {
+      this.ask(index);
+      this.actions.goBack(start);
+    } else {
+      this.dismissed = index - 2;
+      if (this.hasRun(first)) this.actions.goBack(first);
+    }
+  }
+}
