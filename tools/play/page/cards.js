@@ -10,7 +10,7 @@ export const forgetFolding = () => choices.clear();
 export function card({ step }, { id, title, remark, body, isOpen }) {
   const heading = element("h2", {}, title, element("small", {}, remark));
   if (!step) return [heading, ...[body].flat(2)];
-  const name = `${step.first} ${id}`;
+  const name = `${step.firstCommand} ${id}`;
   const onclick = ({ currentTarget }) => choices.set(name, !currentTarget.parentNode.open);
   const attributes = { "data-card": name, open: (choices.get(name) ?? isOpen) ? "" : null };
   return element("details", attributes, element("summary", { onclick }, heading), ...[body].flat());

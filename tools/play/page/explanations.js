@@ -264,7 +264,7 @@ function topicalNotes({ timeline, step }, notes) {
 /** Explains the frames up to the one on the screen. In a lesson, it explains only those of the current step. */
 export function renderExplanations(view) {
   const { timeline, playback, step } = view;
-  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= (step?.first ?? 0));
+  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= (step?.firstCommand ?? 0));
   const notes = collectNotes(frames, view.showsClocks);
   const open = step ? [notes.at(-1), ...topicalNotes(view, notes)] : [];
   const cards = notes.flatMap((note, id) => {

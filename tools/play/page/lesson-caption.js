@@ -19,8 +19,8 @@ function outputFact(entry) {
 }
 
 /** Describes the transfers of a step so far: when gossip made each, or else its version vector if the step names the server. */
-function hopFacts({ timeline, playback, format }, { first, puller }) {
-  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= first);
+function hopFacts({ timeline, playback, format }, { firstCommand, puller }) {
+  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= firstCommand);
   const hops = frames.flatMap(({ notes }) => notes).filter(({ kind, writes }) => kind === "exchange" && writes.length);
   const fact = (text, detail) => element("span", { class: "hop" }, text, element("b", {}, detail));
   return hops.flatMap(({ from, to, elapsed, vector }) => {
@@ -50,7 +50,7 @@ export function lessonCaption(view, place, actions) {
   const { status, playback, step } = view;
   if (!step) return null;
   const { steps } = place;
-  const { index } = step;
+  const { index, firstCommand, lastCommand } = step;
   const turnTo = (pages, page) => () => {
     pages[index] = page;
     actions.redraw();
@@ -59,18 +59,19 @@ export function lessonCaption(view, place, actions) {
   const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
   const paragraphs = paragraphsOf(step.question);
   const isAnswered = step.isOver && Boolean(step.answer);
-  const isAsking = !isAnswered && (index === 0 || !place.hasRun(step.start));
-  const page = Math.min(isAsking ? (place.pages[index] ?? 0) : Infinity, paragraphs.length - 1);
+  const isAsking = !isAnswered && (index === 0 || !place.hasRun(step.firstOriginalCommand));
+  const lastPage = paragraphs.length - 1;
+  const page = isAsking ? Math.min(place.pages[index] ?? 0, lastPage) : lastPage;
   const content = {
     step,
     topic: index <= total ? title + caveat(view) : title,
     sentence: paragraphs[page] || (index > total ? "The lesson is over. Keep experimenting, or try an exercise." : ""),
     facts: [
       ...hopFacts(view, step),
-      ...place.commands({ ...step, last: Math.min(step.last, playback.finished) }).flatMap(outputFact),
+      ...place.commands(firstCommand, Math.min(lastCommand, playback.finished)).flatMap(outputFact),
     ],
     result: place
-      .commands({ first: step.last + 1, last: playback.finished })
+      .commands(lastCommand + 1, playback.finished)
       .flatMap(outputFact)
       .at(-1),
     back: index > 0 ? () => place.back(index) : null,
@@ -86,14 +87,14 @@ export function lessonCaption(view, place, actions) {
   } else if (isAnswered) {
     Object.assign(content, {
       context: paragraphs[page],
-      sentence: qualifiedAnswer(answers[0], place.entries[step.end]),
+      sentence: qualifiedAnswer(answers[0], place.entries[step.answerLine]),
     });
   }
 
   if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
-  if (page < paragraphs.length - 1) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
+  if (page < lastPage) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
   if (!step.isOver) {
-    const waiting = place.commands(step).filter(({ state }) => state === WAITING);
+    const waiting = place.commands(firstCommand, lastCommand).filter(({ state }) => state === WAITING);
     if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
     const coming = waiting.map((entry) => element("code", {}, shorten(labelOf(entry), 40)));
     const facts = [...content.facts.slice(-1), ...coming];
@@ -102,7 +103,7 @@ export function lessonCaption(view, place, actions) {
   if (answerPage < answers.length - 1) {
     return { ...content, label: "Next", forward: turnTo(place.answerPages, answerPage + 1) };
   }
-  const hasMore = index < total || (steps[index + 1] && !place.hasRun(steps.at(-1).last));
+  const hasMore = index < total || (steps[index + 1] && !place.hasRun(steps.at(-1).lastCommand));
   if (hasMore) return { ...content, label: "Next", forward: () => place.ask(index + 1) };
   const { nextLesson, showLessons } = actions;
   const forward = nextLesson();

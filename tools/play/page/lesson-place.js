@@ -1,6 +1,6 @@
 // Keeps the reader's place in a lesson: the step, and how much of its question and answer has been read.
 
-import { beginningOf, parseSteps } from "./lesson-steps.js";
+import { hasBegun, hasEnded, parseSteps } from "./lesson-steps.js";
 import { WAITING } from "./timeline.js";
 
 export class LessonPlace {
@@ -19,7 +19,8 @@ export class LessonPlace {
   /** Reads the steps again, after the script has changed or moved on. */
   follow(entries, title) {
     const steps = parseSteps(entries, title);
-    const reached = steps.findLastIndex((step) => entries[beginningOf(step)]?.state > WAITING);
+    const lastRun = entries.findLastIndex(({ state }) => state !== WAITING);
+    const reached = steps.findLastIndex((step) => hasBegun(step, lastRun));
     if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
     Object.assign(this, { steps, reached, entries, dismissed: Math.min(this.dismissed, steps.length - 2) });
   }
@@ -32,12 +33,13 @@ export class LessonPlace {
     const { steps } = this;
     const isAsked = (index) =>
       this.dismissed >= index - 1 &&
-      (playback.rewound === null ? playback.finished >= steps[index - 1].end : steps[index].first <= line);
-    const index = steps.findLastIndex((step, index) => index === 0 || beginningOf(step) <= line || isAsked(index));
+      (playback.rewound === null ? hasEnded(steps[index - 1], playback.finished) : steps[index].firstCommand <= line);
+    const index = steps.findLastIndex((step, index) => index === 0 || hasBegun(step, line) || isAsked(index));
     const step = steps[index];
-    const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
-    const isOver = playback.finished >= step?.end;
-    return step && { ...step, index, isOpen, isOver, taught: steps[index - isOpen].detail };
+    if (!step) return null;
+    const isOpen = index > 0 && this.entries[step.firstOriginalCommand]?.state === WAITING;
+    const isOver = hasEnded(step, playback.finished);
+    return { ...step, index, isOpen, isOver, taught: steps[index - isOpen].detail };
   }
 
   /** Moves what the user has read along with its steps, after an edit has added or removed some. An edit keeps the
@@ -53,14 +55,14 @@ export class LessonPlace {
    *  But a step runs together with the comments of the next question, which count only once it has been asked. */
   get linesPassed() {
     const [step, next] = [this.steps[this.reached], this.steps[this.reached + 1]];
-    const isAtAnswer = step && next && this.dismissed < this.reached && !this.hasRun(next.first);
+    const isAtAnswer = step && next && this.dismissed < this.reached && !this.hasRun(next.firstCommand);
     if (!isAtAnswer) return this.entries.length; // the server counts no line that is waiting
     // Without an answer, the line after the commands is passed too, so that a command that is added to them runs.
-    const lastPassed = step.answer ? step.end : step.last + 1;
+    const lastPassed = step.answerLine ?? step.lastCommand + 1;
     return lastPassed + 1;
   }
 
-  commands({ first, last }) {
+  commands(first, last) {
     return this.entries.slice(first, last + 1).filter(({ plain }) => plain);
   }
 
@@ -70,8 +72,9 @@ export class LessonPlace {
 
   /** Shows the question of a step, and the key that it is about. */
   ask(index) {
-    const { key, firstKey, first, start } = this.steps[index];
-    const lastRun = this.entries.slice(0, start ?? first).findLastIndex(({ state }) => state !== WAITING);
+    const { key, firstKey, firstCommand, firstOriginalCommand } = this.steps[index];
+    const before = this.entries.slice(0, firstOriginalCommand ?? firstCommand);
+    const lastRun = before.findLastIndex(({ state }) => state !== WAITING);
     this.dismissed = index - 1;
     this.actions.selectKey(key ?? firstKey, lastRun);
   }
@@ -91,14 +94,14 @@ export class LessonPlace {
 
   /** Goes from a step's answer to its question, or from its question to the previous answer. */
   back(index) {
-    const { first, start } = this.steps[index];
+    const { firstCommand, firstOriginalCommand } = this.steps[index];
     this.returnTo({ index, isOver: false });
-    if (this.hasRun(start)) {
+    if (this.hasRun(firstOriginalCommand)) {
       this.ask(index);
-      this.actions.goBack(start);
+      this.actions.goBack(firstOriginalCommand);
     } else {
       this.dismissed = index - 2;
-      if (this.hasRun(first)) this.actions.goBack(first);
+      if (this.hasRun(firstCommand)) this.actions.goBack(firstCommand);
     }
   }
 }

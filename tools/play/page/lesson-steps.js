@@ -23,18 +23,31 @@ function interrupts(step, entries, line) {
   if (!step || step.answer) return false;
   const next = entries.slice(line).find(({ origin, plain }) => origin !== null && plain);
   if (!next || isComment(next.plain)) return false;
-  if (step.start === undefined) return true;
+  if (step.firstOriginalCommand === undefined) return true;
   // It must split two commands that were adjacent in the lesson. After an empty line, it is an author's new step.
   const previous = entries.findIndex(({ origin }) => origin === next.origin - 1);
-  return step.start <= previous && previous <= step.last && entries.slice(previous, line).every(({ plain }) => plain);
+  const isInStep = step.firstOriginalCommand <= previous && previous <= step.lastCommand;
+  return isInStep && entries.slice(previous, line).every(({ plain }) => plain);
 }
 
-/** Returns the line with which a step begins to run. The user's commands begin none, unless they have an answer. */
-export const beginningOf = ({ start, answer, last }) => start ?? (answer ? last : Infinity);
+/** Returns whether a step has begun by a line. The user's commands begin none, unless they have an answer. */
+export function hasBegun({ firstOriginalCommand, lastCommand, answer }, line) {
+  if (firstOriginalCommand !== undefined) return firstOriginalCommand <= line;
+  return Boolean(answer) && lastCommand <= line;
+}
 
-/** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
- *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. Directions add the
- *  `key` and the `puller` that it is about, and the `detail` to show, which also holds for later steps. */
+/** Returns whether a step is over after a line. */
+export const hasEnded = ({ answerLine, lastCommand }, line) => (answerLine ?? lastCommand) <= line;
+
+/** Splits a lesson into steps. A step has the texts `question` and `answer`, and these indexes of lines:
+ *
+ *    firstCommand           its first command, which may be the user's
+ *    firstOriginalCommand   its first command from the original lesson, if it has any
+ *    lastCommand            its last command
+ *    answerLine             the first line of its answer, if it has one
+ *
+ *  Directions add the `key` and the `puller` that it is about, and the `detail` to show, which also holds for later
+ *  steps. */
 export function parseSteps(entries, title) {
   const steps = [];
   let question = "";
@@ -46,15 +59,19 @@ export function parseSteps(entries, title) {
     if (!text || isHeader(text) || text === `# ${title}`) continue;
     if (text.startsWith(DIRECTION)) Object.assign(directions, parseDirection(text));
     else if (inAnswer) {
-      if (!step.answer) step.end = line;
+      step.answerLine ??= line;
       step.answer = withLine(step.answer, text);
     } else if (isComment(text)) {
       if (interrupts(step, entries, line)) step.question = withLine(step.question, text);
       else question = withLine(question, text);
     } else {
-      if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
-      const current = Object.assign(steps.at(-1), { last: line, end: line }, directions);
-      if (origin !== null && current.start === undefined) Object.assign(current, { start: line, firstKey: undefined });
+      if (!step || question || step.answer) {
+        steps.push({ question, answer: "", firstCommand: line, detail: step?.detail });
+      }
+      const current = Object.assign(steps.at(-1), { lastCommand: line }, directions);
+      if (origin !== null && current.firstOriginalCommand === undefined) {
+        Object.assign(current, { firstOriginalCommand: line, firstKey: undefined });
+      }
       current.firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       question = "";
       directions = {};

@@ -155,7 +155,7 @@ function showFlash(notice) {
 function currentKey(entries, keys, step) {
   const lastUse = entries.findLastIndex(({ key }) => key);
   if (keys.includes(selectedKey?.key) && selectedKey.line >= lastUse) return selectedKey.key;
-  if (step?.key && (lastUse < step.first || entries[lastUse].origin !== null)) return step.key;
+  if (step?.key && (lastUse < step.firstCommand || entries[lastUse].origin !== null)) return step.key;
   const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
   const [meeting] = frames.flatMap(({ notes }) => notes.flatMap(({ meetings = [] }) => meetings));
   return meeting ? timeline.write(meeting.incoming).key : entries[lastUse]?.key;
@@ -231,7 +231,7 @@ function render() {
   renderStores(view);
   renderKeys(view, selectKey);
   const released = timeline.entries.findLastIndex(({ state }) => state !== WAITING);
-  script.render(view, Math.max(released, view.step?.last ?? -1));
+  script.render(view, Math.max(released, view.step?.lastCommand ?? -1));
   const isAtRest = !playback.isBusy && playback.replayed === null;
   if (isAtRest) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }

@@ -45,7 +45,7 @@ export function renderWrites(view) {
   const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
   // A lesson's step is about this table if it compares timestamps, the clocks of siblings alone, or its own writes.
   const comparesSiblings = !showsNodeClocks && state.running.some((id) => state.siblings(id, key).length > 1);
-  const isOpen = !showsClocks || comparesSiblings || (all.length > 1 && all[0].version > step?.first);
+  const isOpen = !showsClocks || comparesSiblings || (all.length > 1 && all[0].version > step?.firstCommand);
   const show = (...body) =>
     update(
       byId("writes"),
