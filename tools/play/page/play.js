@@ -31,15 +31,16 @@ let status = {}; // the latest update from the server
 let selectedKey = null; // {key, line}: the user's choice, which holds until the next put or get
 let directedDetail = null; // what the lesson's directions said to show, at the latest redraw
 let flash = null; // a temporary notice
-let isSlow = false;
+let isCommandSlow = false;
+let isReplaySlow = false; // whether a new cluster is held up by slow links
 let slowTimer;
 let timedLine; // identifies the line that this timer is for
 let isRenderDue = false;
 
 const isLesson = () => status.lesson && !status.exercise;
 
-/** Whether the old picture stays until a new cluster has caught up. It doesn't stay for a slow command. */
-const isReplayHidden = () => playback.replayed !== null && !isSlow;
+/** Whether the old picture stays until a new cluster has caught up. It doesn't stay for a slow replay. */
+const isReplayHidden = () => playback.replayed !== null && !isReplaySlow;
 
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
@@ -189,7 +190,7 @@ function currentView() {
     keys,
     key,
     format,
-    isSlow,
+    isStalled: isCommandSlow || isReplaySlow,
     showsClocks,
     showsSiblings,
     showsTimers: status.gossip || playback.isWaitingForGossip,
@@ -220,7 +221,7 @@ function render() {
   caption.render(view);
   const isRewound = playback.rewound !== null;
   byId("stage").classList.toggle("rewound", isRewound);
-  byId("stage").classList.toggle("waiting", isSlow || playback.isCrossingSlowLink);
+  byId("stage").classList.toggle("waiting", view.isStalled || playback.isCrossingSlowLink);
   picture.render(view);
   messages.render(view);
   inspector.render(view);
@@ -263,9 +264,9 @@ function currentNotice() {
   const backToNow = { label: "Back to now", action: () => playback.skip() };
   if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
   if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play.", ...backToNow };
-  if (isSlow && playback.isAtEnd) {
-    const { text, state, by_gossip: isGossip } = timeline.entries[timeline.done];
-    if (state === QUEUED) return replaying;
+  if (isReplaySlow && playback.isAtEnd) return replaying;
+  if (isCommandSlow && playback.isAtEnd) {
+    const { text, by_gossip: isGossip } = timeline.entries[timeline.done];
     return { text: isGossip ? "Waiting for gossip…" : `Running ${shorten(text, 40)}…` };
   }
   return flash;
@@ -304,19 +305,20 @@ function onUpdate(latest) {
   playback.follow(latest);
 }
 
-/** Sets `isSlow` if the next line takes long. A new cluster counts as slow only if it has to replay slow links. */
+/** Sets `isCommandSlow` or `isReplaySlow` if the next line takes long. */
 function timeNextLine() {
   const state = timeline.entries[timeline.done]?.state;
   const line = `${status.age} ${timeline.done} ${state}`;
   if (line === timedLine) return;
   timedLine = line;
-  isSlow = false;
+  isCommandSlow = isReplaySlow = false;
   clearTimeout(slowTimer);
   if (state !== QUEUED && state !== RUNNING) return;
   slowTimer = setTimeout(() => {
     const isReplaying = playback.replayed !== null;
-    isSlow = timeline.state.shapes.size > 0 || (state === RUNNING && !isReplaying);
-    if (isSlow && isReplaying) playback.skip();
+    isCommandSlow = state === RUNNING && !isReplaying;
+    isReplaySlow = !isCommandSlow && timeline.state.shapes.size > 0;
+    if (isReplaySlow && isReplaying) playback.skip();
     scheduleRender();
   }, SLOW_MS);
 }
