@@ -7,6 +7,7 @@ page's own state. Most actions don't wait for the animation of earlier ones, and
 from __future__ import annotations
 
 import random
+import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -36,6 +37,14 @@ WATCH_REQUESTS = """{
         setTimeout(() => traffic.pending--);
         return Object.assign(response, { text: async () => text });
     };
+}"""
+
+
+WATCH_CAPTION = """() => {
+    window.watcher?.disconnect();
+    window.captions = [];
+    window.watcher = new MutationObserver(() => captions.push([playing.textContent, topic.textContent]));
+    for (const node of [playing, topic]) watcher.observe(node, { childList: true });
 }"""
 
 
@@ -83,6 +92,7 @@ class PlayWalk:
         actions += [self.type_or_paste, self.edit, self.undo, self.use_fields, self.move_client, self.click_link] * 2
         actions += [self.use_control, self.animate, self.select_line, self.use_button] * 3
         actions += [self.press_keys] * (8 if self.is_lesson else 2)
+        actions += [self.repeat_lines] * (4 if self.is_lesson else 0)
         chosen = self.rng.choices(actions, k=count)
         if has_slow_command:
             start = self.rng.randrange(count - 5)
@@ -154,6 +164,14 @@ class PlayWalk:
             self.page.click("#step")
             shown(self.page)
         self.page.locator(f"{selector} .body").click()
+
+    def show_earlier_line(self, index: int) -> bool:
+        """Select a line, and return whether it is shown as the past. It may be the last, or folded with others."""
+        if not self.page.locator(row := f'[data-index="{index}"]').count():
+            return False
+        self.use(row)
+        shown(self.page)
+        return f"After line {index + 1}." in self.page.text_content("#notice")
 
     def add_lines(self, act: Callable[[], object], expected: list[str] | None = None) -> list[str]:
         """Check that an action only adds lines, at the selected one. Without *expected*, each must have an effect."""
@@ -356,6 +374,30 @@ class PlayWalk:
             self.follow_lesson()
             assert len(self.script.done) <= count or (is_forward and before[-1] == "Run"), "only Run runs a step"
             assert not is_forward or texts(page, "#narration, #go-on") != before, "a key did not reach the lesson"
+
+    def repeat_lines(self) -> None:
+        """Run a lesson's next step, and repeat some lines. Each must have the step that it has when it is selected."""
+        page = self.page
+        self.escape()
+        first = self.pick("#lines li:nth-last-child(-n+8):has(~ li [aria-current]) [data-index]", "data-index")
+        for _ in range(5):
+            if (label := page.inner_text("#go-on")) in ("Next", "Run"):
+                self.use("#go-on")
+                self.follow_lesson()
+                self.escape()
+            if label != "Next":
+                break
+        if not first or not self.show_earlier_line(int(first)):
+            return
+        page.evaluate(WATCH_CAPTION)
+        for control in ["#step", *self.rng.choices(["#step", "#pause"], [9, 1], k=9)]:
+            self.use(control)
+            shown(page)
+            if "Paused" not in page.text_content("#notice"):
+                break
+        for playing, topic in dict.fromkeys(map(tuple, page.evaluate("captions"))):
+            if (number := re.match(r"line (\d+)", playing)) and self.show_earlier_line(int(number[1]) - 1):
+                assert page.text_content("#topic") == topic, f"{playing} was shown under another step"
 
     def follow_lesson(self) -> None:
         before, self.script = self.script, self.settle()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from support.play_page import centre, drag, enter, expect, open_lesson, run_step, shown
+from support.play_page import centre, drag, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
 from tools.dev.driver import wait_until
@@ -126,6 +126,29 @@ def test_step_runs_nothing_and_escape_returns(page: Any, play: PlayProcess) -> N
     assert len(play.until_done()) == count
 
 
+def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
+    def step_from(line: str) -> None:
+        page.click(f"#lines button:has-text('{line}')")
+        shown(page)
+        page.click("#step")
+        shown(page)
+        assert page.inner_text("#go-on") == "Resume"
+
+    open_lesson(page, play, "2-sessions")
+    for _ in range(2):
+        run_step(page)
+    answer = texts(page, "#narration p")
+    run_step(page)
+    step_from("createConnection 10 1")
+    assert texts(page, "#narration p") == answer
+    page.click("#pause")
+    expect(page, "#sentence", "Answer: swordfish")
+    expect(page, "#go-on", "Next")
+    step_from("createConnection 10 1")
+    press(page, "PageUp", "Run")
+    assert "What does she get?" in page.inner_text("#sentence")
+
+
 def test_closed_inspector_lets_escape_pass(page: Any) -> None:
     """A hidden element keeps the focus until the browser's next frame."""
     page.click("#lines :text('joinClient 10')")
@@ -135,3 +158,29 @@ def test_closed_inspector_lets_escape_pass(page: Any) -> None:
         2 * "document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: 'Escape', bubbles: true}));"
     )
     shown(page, INITIAL_LINES)
+
+
+TWO_PAGES = """joinServer 0
+# First?
+joinClient 10 0
+get 10 one
+# Answer: none.
+#
+# More about it.
+
+# Second?
+get 10 two
+# Answer: none again.
+"""
+
+
+def test_repeated_answer_starts_at_its_first_page(page: Any, play: PlayProcess) -> None:
+    play.post("write", text=TWO_PAGES, place=0)
+    expect(page, "#go-on", "Next")
+    for _ in range(2):
+        run_step(page)
+    page.click("#lines button:has-text('joinClient')")
+    shown(page)
+    page.click("#step")
+    shown(page)
+    assert texts(page, "#context, #sentence") == ["First?", "Answer: none."]

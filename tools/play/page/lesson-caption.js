@@ -78,7 +78,8 @@ export function lessonCaption(view, place, actions) {
   };
   if (isAsking && page > 0) content.back = turnTo(place.pages, page - 1);
   const answers = paragraphsOf(step.answer);
-  const answerPage = isAnswered ? Math.min(place.answerPages[index] ?? 0, answers.length - 1) : 0;
+  const isReadingAnswer = isAnswered && place.dismissed < index; // a repeated one shows its first paragraph
+  const answerPage = isReadingAnswer ? Math.min(place.answerPages[index] ?? 0, answers.length - 1) : 0;
   if (answerPage > 0) {
     Object.assign(content, {
       sentence: answers[answerPage],
@@ -91,7 +92,7 @@ export function lessonCaption(view, place, actions) {
     });
   }
 
-  if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
+  if (playback.showsPast) return { ...content, label: "Resume", forward: () => playback.skip() };
   if (page < lastPage) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
   if (!step.isOver) {
     const waiting = place.commands(firstCommand, lastCommand).filter(({ state }) => state === WAITING);

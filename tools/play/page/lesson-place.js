@@ -28,12 +28,13 @@ export class LessonPlace {
   /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
    *  question awaits Run, `isOver` that its end is shown, and `taught` is the detail of the latest step that is not open.
    *
-   *  That is the latest step that has begun by `line`, or whose question the user has asked for. */
+   *  That is the latest step that has begun by `line`, or whose question the user has asked for. In the past, that
+   *  question waits for the step's first command. */
   locate(playback, line) {
     const { steps } = this;
     const isAsked = (index) =>
       this.dismissed >= index - 1 &&
-      (playback.rewound === null ? hasEnded(steps[index - 1], playback.finished) : steps[index].firstCommand <= line);
+      (playback.showsPast ? steps[index].firstCommand <= line : hasEnded(steps[index - 1], playback.finished));
     const index = steps.findLastIndex((step, index) => index === 0 || hasBegun(step, line) || isAsked(index));
     const step = steps[index];
     if (!step) return null;

@@ -25,6 +25,7 @@ export class Playback {
   #countdown = {}; // the `time` that the timers have reached `since` the time of a state
   #isLoading = false; // whether a long script is running
   #steps = 0; // frames to play in spite of the pause
+  #lastRepeated = -1; // after Step from an earlier line, the index of the last frame that is played again
   #jumps = 0; // a jump cancels the frame in progress
 
   /** `launch` draws a message and returns {move(progress), remove()}. `render()` redraws the page, and
@@ -35,6 +36,11 @@ export class Playback {
 
   get index() {
     return this.rewound ?? this.position;
+  }
+
+  /** Whether the screen shows an earlier line, because the user has selected it or is playing on from there. */
+  get showsPast() {
+    return this.rewound !== null || this.position < this.#lastRepeated;
   }
 
   get frame() {
@@ -111,7 +117,9 @@ export class Playback {
   /** Plays one frame and pauses. From an earlier line, this plays the script again from there. */
   step() {
     if (this.rewound !== null) {
+      const present = this.position;
       this.#jump(this.rewound);
+      this.#lastRepeated = present;
       this.#countdown = {};
     }
     this.isPaused = true;
@@ -136,6 +144,7 @@ export class Playback {
   #jump(position) {
     this.#jumps++;
     this.#steps = 0;
+    this.#lastRepeated = -1;
     Object.assign(this, { position, rewound: null, active: null, midway: null });
   }
 
