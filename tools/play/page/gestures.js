@@ -17,6 +17,9 @@ export class Gestures {
     Object.assign(this, { picture, run, select });
     picture.svg.addEventListener("pointerdown", (event) => this.onPress(event));
     picture.svg.addEventListener("mousedown", (event) => event.preventDefault()); // leave the focus to `select`
+    // A tap must not click too, because the page may have scrolled a button under the finger by then. Cancelling
+    // touchend would not do: it never gets here if a redraw has replaced the element that was touched.
+    picture.svg.addEventListener("touchstart", (event) => event.preventDefault(), { passive: false });
     picture.svg.addEventListener("keydown", (event) => this.onKey(event));
   }
 
