@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from support.play_page import UNDO, enter, expect, open_lesson, paste, press, shown, texts
@@ -56,3 +57,14 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         page.click("#sentence")
         rest = [[text.removesuffix(" both") for text in one] for one in go_to_the_end()]
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]
+
+
+def test_notice_while_the_original_runs(page: Any, play: PlayProcess) -> None:
+    """The original's put takes two minutes. The user's own doesn't, since the user has restored the link."""
+    setup = "joinServer 0\njoinClient 10 0\nshapeConnection 10 0 60s\n"
+    play.post("write", text=f"{setup}# How long?\nput 10 k slow\n# Answer: two minutes.\n", place=0)
+    play.do("shapeConnection 10 0 0ms")
+    play.post("go-on")
+    play.until_running("# Answer: two minutes.")
+    page.locator("#notice", has_text=re.compile("Answer|original")).wait_for()
+    assert page.inner_text("#notice") == "Comparing this run with the original lesson…"

@@ -10,6 +10,8 @@ const SHOW = new RegExp(
   `: show (key (?<key>\\S+)|the version vector of server (?<puller>\\d+)|(?<detail>clocks|${TIMESTAMPS}|${WRITE_CLOCKS}))$`,
 );
 
+export const startsAnswer = (plain) => plain.startsWith(`# ${ANSWER}`);
+
 const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\n"}`.trimStart();
 
 /** Returns the {key}, {puller} or {detail} that a direction says to show. */
@@ -55,7 +57,7 @@ export function parseSteps(entries, title) {
   let inAnswer = false;
   for (const [line, { plain: text, origin }] of entries.entries()) {
     const step = steps.at(-1);
-    inAnswer = isComment(text) && Boolean(step) && (inAnswer || text.startsWith(`# ${ANSWER}`));
+    inAnswer = isComment(text) && Boolean(step) && (inAnswer || startsAnswer(text));
     if (!text || isHeader(text) || text === `# ${title}`) continue;
     if (text.startsWith(DIRECTION)) Object.assign(directions, parseDirection(text));
     else if (inAnswer) {

@@ -11,13 +11,13 @@ import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
-import { TIMESTAMPS, WRITE_CLOCKS } from "./lesson-steps.js";
+import { startsAnswer, TIMESTAMPS, WRITE_CLOCKS } from "./lesson-steps.js";
 import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 import { bindPresenterKeys } from "./presenter-keys.js";
 import { RefusedError, subscribe, updateFetcher } from "./requests.js";
-import { ScriptList } from "./script.js";
+import { isComment, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { QUEUED, RUNNING, START, Timeline, WAITING } from "./timeline.js";
@@ -265,11 +265,15 @@ function currentNotice() {
   if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
   if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play.", ...backToNow };
   if (isReplaySlow && playback.isAtEnd) return replaying;
-  if (isCommandSlow && playback.isAtEnd) {
-    const { text, by_gossip: isGossip } = timeline.entries[timeline.done];
-    return { text: isGossip ? "Waiting for gossip…" : `Running ${shorten(text, 40)}…` };
-  }
+  if (isCommandSlow && playback.isAtEnd) return { text: describeWait(timeline.entries[timeline.done]) };
   return flash;
+}
+
+/** Says what a slow line is waiting for. An answer may wait for a run of the original (see ../original_lesson.py). */
+function describeWait({ text, plain, origin, by_gossip: isByGossip }) {
+  if (isByGossip) return "Waiting for gossip…";
+  if (origin !== null && startsAnswer(plain)) return "Comparing this run with the original lesson…";
+  return !plain || isComment(plain) ? "Waiting for the cluster…" : `Running ${shorten(text, 40)}…`;
 }
 
 function showConnectionProblem(text) {
