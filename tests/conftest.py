@@ -161,12 +161,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPai
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Enter every folder in tests/commands/, even one such as build/ that pytest would skip.
-
-    Don't even import a module whose tests are all long, unless --all is given. Each worker would have to.
-    """
-    if collection_path.is_relative_to(COMMANDS) and any(map(collection_path.match, config.getini("norecursedirs"))):
-        return False
+    """Don't even import a module whose tests are all long, unless --all is given. Each worker would have to."""
     if config.option.all or not collection_path.match("test_*.py"):
         return None
     return bool(re.search(r"^pytestmark = \[?pytest\.mark\.long", collection_path.read_text(), re.MULTILINE)) or None

@@ -6,13 +6,16 @@ import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 from support.sources import copy_sources
+from support.stray_files import add_hidden_files, add_saved_outputs
 
 from tools.dev.driver import ROOT
+from tools.grading.judging.suite import SUFFIXES
 
 pytestmark = pytest.mark.long
 
@@ -52,23 +55,64 @@ def test_selection(project: Path, arguments: str, summary: str) -> None:
     assert ("--all adds" in printed) == ("deselected" in summary)
 
 
-def test_no_pair_is_skipped(project: Path, tmp_path: Path) -> None:
-    copy = shutil.copytree(project, tmp_path / "project")
-    wrong = [f"{folder}/wrong" for folder in ("mine", "mine/deeper", "build", ".hidden")]  # pytest skips the last two
-    files = {f"{name}.txt": SCRIPT for name in wrong} | {f"{name}.out": WRONG for name in wrong}
-    files |= {"mine/test_bytes.txt": f"# caf\xe9\n{SCRIPT}", "mine/test_bytes.out": RIGHT, "mine/README.md": ""}
-    files |= {"a.in": SCRIPT, "a.out": RIGHT, "mine/b.txt": SCRIPT}
-    files |= {"c.TXT": SCRIPT, "c.out": WRONG, "d.TXT": SCRIPT, "d.OUT": WRONG}  # wrong even if the disk ignores case
+@pytest.fixture
+def commands(project: Path, tmp_path: Path) -> Path:
+    """Copy the project, and return its tests/commands/."""
+    return shutil.copytree(project, tmp_path / "project") / "tests/commands"
+
+
+def run_pairs(commands: Path, files: dict[str, str], *options: str) -> tuple[set[str], set[str], str]:
+    """Add files to the folder, and return the pairs that fail, those that pass, and pytest's output."""
     for name, text in files.items():
-        path = copy / "tests/commands" / name
-        path.parent.mkdir(exist_ok=True)
-        path.write_text(text, "latin-1")
-    printed = subprocess.run([sys.executable, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True).stdout
+        (commands / name).parent.mkdir(parents=True, exist_ok=True)
+        (commands / name).write_text(text, "latin-1")
+    command = [sys.executable, "-m", "pytest", "-rfEp", *options]
+    printed = subprocess.run(command, cwd=commands.parents[1], capture_output=True, text=True).stdout
     failed, passed = (
         {*re.findall(rf"(?m)^{word} tests/commands/(.*?)\.\w+::", printed)} for word in ("FAILED", "PASSED")
     )
-    assert (failed, passed) == ({"wrong", *wrong, "a", "mine/b", "c", "d"}, {"right", "mine/test_bytes"}), printed
-    assert "commands/a.txt is missing" in printed and "commands/mine/b.out is missing" in printed
+    return failed, passed, printed
+
+
+def test_no_pair_is_skipped(commands: Path) -> None:
+    wrong = [f"{folder}/wrong" for folder in ("mine", "mine/deeper", "__mine", "build")]  # pytest's default skips build
+    files = {f"{name}.txt": SCRIPT for name in wrong} | {f"{name}.out": WRONG for name in wrong}
+    files |= {"mine/test_bytes.txt": f"# caf\xe9\n{SCRIPT}", "mine/test_bytes.out": RIGHT, "mine/README.md": ""}
+    files |= {"mine/b.txt": SCRIPT}
+    misnamed = {f"a{number}": suffix for number, suffix in enumerate(SUFFIXES) if suffix != ".txt"}
+    for name, suffix in misnamed.items():
+        files |= {name + suffix: SCRIPT, f"{name}.out": RIGHT}
+    files |= {"c.TXT": SCRIPT, "c.out": WRONG, "d.TXT": SCRIPT, "d.OUT": WRONG}  # wrong even if the disk ignores case
+    files |= {"E.IN": SCRIPT, "e.out": RIGHT}
+    failed, passed, printed = run_pairs(commands, files)
+    assert failed == {"wrong", *wrong, *misnamed, "mine/b", "c", "d", "e"}, printed
+    assert passed == {"right", "mine/test_bytes"}, printed
+    assert "commands/e.txt is missing" in printed and "commands/mine/b.out is missing" in printed
+
+
+@pytest.mark.parametrize("add", [add_hidden_files, add_saved_outputs])
+def test_stray_files_are_not_tests(commands: Path, add: Callable[[Path, str], None]) -> None:
+    add(commands, "right")
+    failed, passed, printed = run_pairs(commands, {})
+    assert (failed, passed) == ({"wrong"}, {"right"}), printed
+
+
+def test_pytest_can_ignore_pairs(commands: Path) -> None:
+    files = {f"{folder}/draft.txt": SCRIPT for folder in ("build", "dist", "venv")} | {"venv/pyvenv.cfg": ""}
+    options = ("--ignore=tests/commands/build", "--ignore-glob=*/commands/dist", "--ignore=tests/commands/wrong.txt")
+    failed, passed, printed = run_pairs(commands, files, *options)
+    assert (failed, passed) == (set(), {"right"}), printed
+
+
+def test_only_pairs_reach_other_tests(commands: Path) -> None:
+    """A script without its output fails its own test alone, which `--ignore` can leave out."""
+    add_hidden_files(commands, "right")
+    (commands / "draft.txt").write_text(SCRIPT)
+    other = shutil.copy(ROOT / "tests/master/test_command_files.py", commands.parent)
+    *_, printed = run_pairs(
+        commands, {}, f"{other}::test_no_other_output_is_possible", "--collect-only", "--verbosity=-1"
+    )
+    assert re.findall(r"(?m)\[(.*)\]$", printed) == ["right", "wrong"]
 
 
 def pytest_without(packages: list[str], project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -2,21 +2,36 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 from tools.dev.driver import run
 
+SCRIPT_SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
+"""The same as the grader's. Importing those would make every test depend on the grader."""
+
 
 def needs_test(path: Path) -> bool:
-    """Return whether a file is a script, or an expected output that no script's test would read."""
+    """Return whether a file is a script, or the expected output of a misnamed one. Any other .out is a saved output."""
+    if path.name.startswith("."):
+        return False
     if path.suffix.lower() != ".out":
         return path.suffix == ".txt"
-    script = path.with_suffix(".txt")
-    return not (script.is_file() and script.name in os.listdir(path.parent))  # a Mac's disk ignores case
+    scripts = scripts_by_stem(path.parent).get(path.stem.lower(), [])
+    return bool(scripts) and f"{path.stem}.txt" not in scripts  # not is_file(), because a Mac's disk ignores case
+
+
+@cache
+def scripts_by_stem(folder: Path) -> dict[str, list[str]]:
+    """Return the names of the files that may be scripts, by their stems in lower case."""
+    scripts: dict[str, list[str]] = {}
+    for path in folder.iterdir():
+        if path.suffix.lower() in SCRIPT_SUFFIXES and path.is_file():
+            scripts.setdefault(path.stem.lower(), []).append(path.name)
+    return scripts
 
 
 class CommandPair(pytest.File):
