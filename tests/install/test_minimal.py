@@ -11,8 +11,10 @@ from pathlib import Path
 
 import pytest
 from support.interpreters import small_environment
-from support.sources import copy_sources
+from support.sources import HIDDEN_OR_COMPILED, copy_sources
+from support.stray_files import add_hidden_files, add_saved_outputs
 from support.terminal import Terminal
+from support.transcripts import COMMAND_FILES
 
 from rpc.process_table import descendants
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run_directory, state
@@ -82,20 +84,26 @@ def test_cleanup_without_titles(python: str, tmp_path: Path, options: list[str])
 
 
 def test_quick_suite(tmp_path: Path) -> None:
-    """If a test fails only here, its subprocess probably needs a package; see support/missing_packages.py."""
+    """If a test fails only here, its subprocess probably needs a package; see support/missing_packages.py.
+
+    Or else it reads files that tools have left among the scripts.
+    """
     pytest_modules = ("pytest", "_pytest", "py", "iniconfig", "packaging", "pluggy", "pygments")
     python = small_environment(tmp_path / "small", extra_modules=pytest_modules)
     copy = tmp_path / "checkout"
     copy.mkdir()
     copy_sources(copy)
     for name in ("docs", "examples", "tests"):
-        shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True)
+        shutil.copytree(ROOT / name, copy / name, ignore=HIDDEN_OR_COMPILED, dirs_exist_ok=True)
     for pattern in ("Makefile", "pyproject.toml", "requirements*.txt", "*.md"):
         for file in ROOT.glob(pattern):
             shutil.copy2(file, copy)
+    for folder in ("commands", "schedules", "transcripts"):
+        add_hidden_files(copy / "tests" / folder, "mine")
+    add_saved_outputs(copy / "tests" / "commands", "lines-that-end-in-crlf")
     done = subprocess.run([python, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True)
     assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
-    assert passed >= {*SCRIPT.parent.glob("*.txt")}
+    assert passed >= {SCRIPT, *COMMAND_FILES}
     assert {file.parent.name for file in passed} >= {"storage", "master"}
     assert re.search("hypothesis.*setproctitle.*pip install -r requirements.txt", done.stdout.splitlines()[-2])

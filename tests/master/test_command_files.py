@@ -8,13 +8,12 @@ A pair in a subfolder is only that, so it may use any command.
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from support.transcripts import COMMAND_FILES
+from support.transcripts import COMMAND_FILES, copy_command_files
 
 from checking.outcomes.analysis import outcomes
 from control import grammar
@@ -53,10 +52,7 @@ def test_exactly_the_nine_commands_are_used() -> None:
 @pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
 def test_grade_gives_full_marks(tmp_path: Path) -> None:
-    for script in COMMAND_FILES:  # without any subfolders, since grade objects to one with a name such as answers/
-        shutil.copy(script, tmp_path)
-        shutil.copy(script.with_suffix(".out"), tmp_path)
-    command = [sys.executable, "scripts/grade.py", tmp_path, "--master", ROOT / "master.py"]
+    command = [sys.executable, "scripts/grade.py", copy_command_files(tmp_path), "--master", ROOT / "master.py"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)
     unexpected = [line for line in done.stderr.splitlines() if " is sent as written, " not in line]
     assert (done.returncode, unexpected) == (0, [])  # some files test unusual spellings

@@ -67,9 +67,10 @@ def name_of(mutant: Mutant) -> str:
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Copy the source and the tests, including compiled files and their timestamps."""
     folder = tmp_path_factory.mktemp("mutants")
+    ignore = shutil.ignore_patterns(".*", "*.pyc.*")
     for path in (path for pattern in PARTS for path in ROOT.glob(pattern)):
         if path.is_dir():
-            shutil.copytree(path, folder / path.name, copy_function=link, ignore=shutil.ignore_patterns("*.pyc.*"))
+            shutil.copytree(path, folder / path.name, copy_function=link, ignore=ignore)
         else:
             link(str(path), str(folder / path.name))
     return folder
@@ -151,7 +152,8 @@ def schedule_of(mutant: Mutant) -> Path:
 
 
 def test_every_schedule_has_a_mutant() -> None:
-    assert sorted(SCHEDULES.iterdir()) == sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
+    expected = sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
+    assert sorted(SCHEDULES.glob("[!.]*.txt")) == expected
 
 
 def test_every_mutant_applies() -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from support.sources import copy_sources, link
+from support.sources import HIDDEN_OR_COMPILED, copy_sources, link
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = b"joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
@@ -33,7 +33,7 @@ def checkout(tmp_path: Path) -> Path:
     for source in (ROOT / "Makefile", *ROOT.glob("requirements*.txt")):
         shutil.copy2(source, copy)
     shutil.copytree(ROOT / "examples", copy / "examples")
-    shutil.copytree(ROOT / "tests", copy / "tests", copy_function=link, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(ROOT / "tests", copy / "tests", copy_function=link, ignore=HIDDEN_OR_COMPILED)
     (copy / ".venv").symlink_to(ROOT / ".venv")
     return copy
 

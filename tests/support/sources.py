@@ -11,6 +11,9 @@ from tools.dev.driver import ROOT
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 """The packages in the checkout, including a user's own, which changed code may import."""
 
+HIDDEN_OR_COMPILED = shutil.ignore_patterns(".*", "__pycache__")
+"""What to leave out of a copy of tests/. An editor's lock may be a dangling symlink, which can't be copied."""
+
 
 def link(path: str, to: str) -> None:
     """Hard-link a file if possible, which is faster than a copy. Unlink it before changing it."""

@@ -16,7 +16,7 @@ from checking.simulator.simulation import ScheduleStep, Simulation, small_limits
 from scripts.simulate import replay
 from tools.dev.driver import ROOT
 
-SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("*.txt"))
+SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("[!.]*.txt"))
 
 
 def test_random_schedules(request: pytest.FixtureRequest) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import grade, hand_in
+from support.transcripts import copy_command_files
 
 from tools.dev.driver import ROOT
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_suite
@@ -51,9 +52,9 @@ def test_no_warning(script, tmp_path):
     assert warnings(tmp_path, script) == []
 
 
-def test_bundled_suites():
+def test_bundled_suites(tmp_path):
     assert read_suite(ASSIGNMENT / "tests").warnings == read_suite(ASSIGNMENT / "durability").warnings == ()
-    warned = [Path(warning.partition(": ")[0]).stem for warning in read_suite(ROOT / "tests" / "commands").warnings]
+    warned = [Path(warning.partition(": ")[0]).stem for warning in read_suite(copy_command_files(tmp_path)).warnings]
     assert warned == ["lines-a-value-keeps-inner-whitespace", "lines-comments-and-whitespace", "lines-that-end-in-crlf"]
 
 
