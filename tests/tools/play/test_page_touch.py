@@ -1,4 +1,4 @@
-"""The diagram under a finger, on a phone."""
+"""The diagram under a finger on a phone, and how a selection scrolls the page."""
 
 from __future__ import annotations
 
@@ -6,10 +6,14 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from support.play_page import PHONE, centre, expect, middle, shown, visited
+from support.play_page import PHONE, centre, expect, middle, open_lesson, shown, visited
 from support.playing import INITIAL_LINES, PlayProcess
 
 WATCH_CLICKS = "window.clicks = []; addEventListener('click', ({target}) => clicks.push(target.textContent), true)"
+SHOWS_CONTROLS = """() => [...inspector.querySelectorAll("button, input")].every((control) => {
+    const {x, y, width, height} = control.getBoundingClientRect();
+    return !width || control.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+})"""
 
 
 class Finger:
@@ -60,6 +64,27 @@ def test_taps_and_a_drag(phone: Any, play: PlayProcess) -> None:
     shown(phone, INITIAL_LINES + 3)
     finger.assert_no_click()
     assert play.lines()[INITIAL_LINES:] == ["breakConnection 0 1", "createConnection 10 2", "breakConnection 10 0"]
+
+
+@pytest.mark.parametrize("lesson", [None, "2-sessions"])
+@pytest.mark.parametrize("screen", ["phone", "narrow", "wide"])
+def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, screen: str, lesson: str | None) -> None:
+    """The wide window is so low that the page could scroll, but must not."""
+    viewport = {"width": 1280, "height": 440} if screen == "wide" else {"width": 390, "height": 600}
+    is_phone = screen == "phone"
+    options = {"viewport": viewport, "has_touch": is_phone, "is_mobile": is_phone, "reduced_motion": "reduce"}
+    with visited(chromium, play.address, **options) as page:
+        if lesson:
+            open_lesson(page, play, lesson)
+        for node in (0, 1, 1, 10, 11, 11, 0):
+            page.evaluate("scrollTo(0, 0)")
+            shown(page)
+            point, scrolled = centre(page, node), page.evaluate("scrollY")
+            (page.touchscreen.tap if is_phone else page.mouse.click)(*point)
+            expect(page, "#inspector h2", f" {node}")
+            shown(page)
+            assert page.evaluate(SHOWS_CONTROLS), node
+            assert screen != "wide" or page.evaluate("scrollY") == scrolled
 
 
 def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:

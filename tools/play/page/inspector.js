@@ -78,6 +78,7 @@ export class Inspector {
     this.key.value = view.key ?? DEFAULT_KEY;
     if (this.form.hidden) moveFocus(isFocusChosen() ? this.details.querySelector("button") : this.box);
     else this.suggestValue();
+    this.box.scrollIntoView({ block: "nearest" }); // focus() doesn't scroll to what has the focus already
   }
 
   /** Fills in an unused value, so that Enter puts it and typing replaces it. After a click in a lesson, the field gets
