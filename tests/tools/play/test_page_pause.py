@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
+import pytest
 from support.play_page import centre, drag, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
@@ -147,6 +148,25 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
     step_from("createConnection 10 1")
     press(page, "PageUp", "Run")
     assert "What does she get?" in page.inner_text("#sentence")
+
+
+@pytest.mark.parametrize("control", ["Resume", "Back to now", "Escape"])
+def test_only_resume_ends_the_pause(page: Any, play: PlayProcess, control: str) -> None:
+    open_lesson(page, play, "2-sessions")
+    for _ in range(2):
+        run_step(page)
+    page.click("#lines button:has-text('breakConnection 0 1')")
+    page.click("#step")
+    expect(page, "#notice", "Paused")
+    if control == "Escape":
+        page.keyboard.press(control)
+    else:
+        page.click(f"button:text-is('{control}')")
+    shown(page, len(play.until_done()))
+    assert page.inner_text("#pause") == ("Pause" if control == "Resume" else "Play")
+    if control == "Resume":
+        run_step(page)
+        expect(page, "#sentence", "Answer: swordfish")
 
 
 def test_closed_inspector_lets_escape_pass(page: Any) -> None:

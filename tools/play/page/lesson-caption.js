@@ -92,7 +92,7 @@ export function lessonCaption(view, place, actions) {
     });
   }
 
-  if (playback.showsPast) return { ...content, label: "Resume", forward: () => playback.skip() };
+  if (playback.showsPast) return { ...content, label: "Resume", forward: () => playback.resume() };
   if (page < lastPage) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
   if (!step.isOver) {
     const waiting = place.commands(firstCommand, lastCommand).filter(({ state }) => state === WAITING);

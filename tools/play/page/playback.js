@@ -133,6 +133,12 @@ export class Playback {
     this.render();
   }
 
+  /** Jumps to the present, and ends any pause. */
+  resume() {
+    this.skip();
+    this.setPaused(false);
+  }
+
   /** Shows the cluster after an earlier line. */
   rewind(line) {
     const { entries, frames, done } = this.timeline;
