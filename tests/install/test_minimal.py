@@ -14,7 +14,6 @@ from support.interpreters import small_environment
 from support.sources import HIDDEN_OR_COMPILED, copy_sources
 from support.stray_files import add_hidden_files, add_saved_outputs
 from support.terminal import Terminal
-from support.transcripts import COMMAND_FILES
 
 from rpc.process_table import descendants
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run_directory, state
@@ -104,6 +103,6 @@ def test_quick_suite(tmp_path: Path) -> None:
     done = subprocess.run([python, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True)
     assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
-    assert passed >= {SCRIPT, *COMMAND_FILES}
+    assert passed >= {*SCRIPT.parent.glob("[!.]*.txt")}
     assert {file.parent.name for file in passed} >= {"storage", "master"}
     assert re.search("hypothesis.*setproctitle.*pip install -r requirements.txt", done.stdout.splitlines()[-2])

@@ -34,6 +34,7 @@ from support import forking
 from support.sources import FOLDERS, link
 
 from tools.dev.driver import ROOT
+from tools.grading.running.folders import visible_entries
 
 SCHEDULES = ROOT / "tests" / "schedules"
 PARTS = ("*.py", "__pycache__", *FOLDERS, "tests", "pyproject.toml")
@@ -152,8 +153,7 @@ def schedule_of(mutant: Mutant) -> Path:
 
 
 def test_every_schedule_has_a_mutant() -> None:
-    expected = sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
-    assert sorted(SCHEDULES.glob("[!.]*.txt")) == expected
+    assert visible_entries(SCHEDULES) == sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
 
 
 def test_every_mutant_applies() -> None:
