@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.transcripts import COMMAND_FILES, copy_command_files
+from support.command_pairs import COMMAND_FILES, copy_command_files
 
 from checking.outcomes.analysis import outcomes
 from control import grammar

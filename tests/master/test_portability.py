@@ -6,8 +6,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support.command_pairs import COMMAND_FILES
 from support.elsewhere import environment
-from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
+from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
 from tools.dev import driver
 from tools.dev.driver import ROOT, MasterProcess

@@ -16,7 +16,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from support.transcripts import COMMAND_FILES
+from support.command_pairs import COMMAND_FILES
 
 from control.line_reader import wait_for
 from protocol.gossip_timer import INTERVAL_SECONDS

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import run
+from tools.dev.driver import ROOT, run
+
+COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if path.with_suffix(".out").is_file())
+"""The scripts of the pairs. One without its output fails its own test, and no other."""
 
 SCRIPT_SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
 """The same as the grader's. Importing those would make every test depend on the grader."""
+
+
+def copy_command_files(folder: Path) -> Path:
+    """Copy the pairs for the grader, which might object to a user's other files and subfolders, such as answers/."""
+    for script in COMMAND_FILES:
+        shutil.copy(script, folder)
+        shutil.copy(script.with_suffix(".out"), folder)
+    return folder
 
 
 def needs_test(path: Path) -> bool:

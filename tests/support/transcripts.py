@@ -8,21 +8,12 @@ import signal
 from pathlib import Path
 
 from support.batches import PADDING
+from support.command_pairs import COMMAND_FILES
 from tools.dev.driver import ROOT, MasterProcess, wait_until
 
 TRANSCRIPTS = sorted((ROOT / "tests" / "transcripts").glob("[!.]*.txt"))
-COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if path.with_suffix(".out").is_file())
-"""The scripts of the pairs. One without its output fails its own test (command_pairs.py), and no other."""
 
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
-
-
-def copy_command_files(folder: Path) -> Path:
-    """Copy the pairs for the grader, which might object to a user's other files and subfolders, such as answers/."""
-    for script in COMMAND_FILES:
-        shutil.copy(script, folder)
-        shutil.copy(script.with_suffix(".out"), folder)
-    return folder
 
 
 def uses_the_system_differently(path: Path) -> bool:

@@ -12,8 +12,9 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+from support.command_pairs import COMMAND_FILES
 from support.hosts import parametrize_backends
-from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
+from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
 from tools.dev.driver import MasterProcess
 from tools.dev.lab_cluster import LabCluster, LabMasterProcess

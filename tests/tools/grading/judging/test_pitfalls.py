@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.command_pairs import copy_command_files
 from support.grades import grade, hand_in
-from support.transcripts import copy_command_files
 
 from tools.dev.driver import ROOT
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_suite
