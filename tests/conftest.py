@@ -24,7 +24,7 @@ if missing := [name for name in environment.PACKAGES if name not in environment.
 
 pytest.register_assert_rewrite("support.command_pairs", "support.play_walk")
 
-from support import forking, missing_packages
+from support import forking, missing_packages, smoke_test
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
 from support.command_pairs import CommandPair, needs_test
@@ -77,6 +77,9 @@ COMMANDS = Path(__file__).with_name("commands")  # not resolved, like the paths 
 SEARCHES = {"seeds": 6, "schedules": 600, "hosts": 0, "search": False}
 """Options that make tests search for longer, with their defaults."""
 
+PARTIAL_RUNS = ("markexpr", "collectonly", "showfixtures", "show_fixtures_per_test", "setupplan")
+"""Options that select tests by marker, or run none."""
+
 
 @pytest.fixture(scope="session", autouse=True)
 def ordinary_signals() -> None:
@@ -120,8 +123,12 @@ def pytest_unconfigure() -> None:
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Disable the per-test timeout (faulthandler_timeout in pyproject.toml) for long searches."""
-    if any(item.config.getoption(name) != usual for name, usual in SEARCHES.items()):
+    if is_search(item.config):
         faulthandler.cancel_dump_traceback_later()
+
+
+def is_search(config: pytest.Config) -> bool:
+    return any(config.getoption(name) != usual for name, usual in SEARCHES.items())
 
 
 class FailOnSkip:
@@ -138,11 +145,13 @@ class FailOnSkip:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Include long tests if tests were selected by keyword or by a path within tests/, and set the rules for skips."""
+    """Include long tests if tests were selected by keyword or by a path within tests/, and register the plugins."""
     forking.servers.environment = dict(os.environ)
     paths = {(config.invocation_params.dir / argument).resolve() for argument in config.args}
     if paths.isdisjoint({TESTS, TESTS.parent}) or config.option.keyword:
         config.option.all = True
+    elif not any(map(config.getoption, PARTIAL_RUNS)) and not hasattr(config, "workerinput"):  # a worker of xdist
+        config.pluginmanager.register(smoke_test)
     if HAS_HYPOTHESIS and not config.option.all and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
     config.pluginmanager.register(missing_packages)

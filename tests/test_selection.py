@@ -11,7 +11,7 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
-from support.sources import copy_sources
+from support.sources import copy_sources, copy_test_support
 from support.stray_files import add_hidden_files, add_saved_outputs
 
 from tools.dev.driver import ROOT
@@ -27,9 +27,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make a suite of a quick test, a long one, and two pairs in tests/commands/, one with a wrong output."""
     folder = tmp_path_factory.mktemp("project")
     copy_sources(folder)
-    shutil.copytree(ROOT / "tests/support", folder / "tests/support", ignore=shutil.ignore_patterns("*.pyc.*"))
-    for name in ("pyproject.toml", "tests/conftest.py"):
-        shutil.copy(ROOT / name, folder / name)
+    copy_test_support(folder)
     (folder / "tests/test_two.py").write_text("import pytest\ndef test_a(): ...\n@pytest.mark.long\ndef test_b(): ...")
     (folder / "tests/commands").mkdir()
     for name, output in (("right", RIGHT), ("wrong", WRONG)):

@@ -35,6 +35,13 @@ def copy_sources(folder: Path) -> None:
         shutil.copytree(source, folder / source.name, ignore=unfinished)
 
 
+def copy_test_support(folder: Path) -> None:
+    """Copy pytest's configuration and the tests' helpers, but no tests, into a folder."""
+    shutil.copytree(ROOT / "tests/support", folder / "tests/support", ignore=shutil.ignore_patterns("*.pyc.*"))
+    for name in ("pyproject.toml", "tests/conftest.py"):
+        shutil.copy(ROOT / name, folder / name)
+
+
 def edit(file: Path, old: str, new: str) -> None:
     """Replace the one occurrence of a text in a copied module."""
     text = file.read_text()

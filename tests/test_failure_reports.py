@@ -1,0 +1,89 @@
+"""What pytest reports after a mistake in the store, a test or a pair, tried in a small copy of the suite."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.sources import copy_sources, copy_test_support, edit
+
+from tools.dev.driver import LIMIT_SECONDS
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """Make a suite of one test, which passes whatever the store does."""
+    copy_sources(tmp_path)
+    copy_test_support(tmp_path)
+    (tmp_path / "tests/test_mine.py").write_text("def test_mine(): ...")
+    return tmp_path
+
+
+def run_pytest(project: Path, *arguments: str, **variables: str) -> tuple[int, str]:
+    command, environment = [sys.executable, "-m", "pytest", *arguments], os.environ | variables
+    done = subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS)
+    return done.returncode, done.stdout + done.stderr
+
+
+# -- a store that crashes ----------------------------------------------------------------------------------
+
+PUT = "        put = messages.checked_put(key, value, timestamp, client_clock)\n"
+PRINT_STORE = "    with_timestamps = cluster.settings.history\n"
+
+
+def insert(file: Path, line: str, *statements: str) -> None:
+    """Insert statements before a line, with its indentation."""
+    indentation = line.removesuffix(line.lstrip())
+    edit(file, line, "".join(f"{indentation}{statement}\n" for statement in statements) + line)
+
+
+CRASHES = {
+    "put": ("server.py", PUT, "typo", "NameError"),
+    "conflict": ("model.py", "        theirs = order.not_covered(theirs, by=mine)\n", "typo", "NameError"),
+    "revival": ("model.py", "        if isinstance(delta, Format1Delta):", "typo", "NameError"),
+    "gossip": (
+        "protocol/gossip.py",
+        "        if known is None or not known.includes(advertised):",
+        "typo",
+        "NameError",
+    ),
+    "command": ("master.py", PRINT_STORE, "typo", "NameError"),
+    "import": ("master.py", "def main() -> int:\n", "typo", "NameError"),
+    "shutdown": ("console/lifecycle.py", "    if tracing.failure:\n", "typo", "NameError"),
+    "client's syntax": ("client.py", "def main(", "def (", "SyntaxError"),
+    "master's syntax": ("master.py", PRINT_STORE, "  pass", "IndentationError"),
+}
+
+
+@pytest.mark.parametrize(("file", "line", "statement", "error"), CRASHES.values(), ids=CRASHES)
+def test_crash_stops_the_suite(project: Path, file: str, line: str, statement: str, error: str) -> None:
+    insert(project / file, line, statement)
+    status, printed = run_pytest(project, FORCE_COLOR="1")
+    assert status == 1 and "passed" not in printed, printed
+    assert f'{Path(file).name}", line ' in printed and f"{error}: " in printed, printed
+    assert "Selected tests still run" in printed
+
+
+def test_crash_stops_only_the_whole_suite(project: Path) -> None:
+    insert(project / "server.py", PUT, "typo")
+    for arguments in ("tests", ". --all", "-n 2"):
+        status, printed = run_pytest(project, *arguments.split())
+        assert (status, printed.count("Selected tests still run")) == (1, 1), printed
+    for arguments in ("tests/test_mine.py", "-k mine", "-m not(long)", "--collect-only", "--fixtures"):
+        status, printed = run_pytest(project, *arguments.split())
+        assert status == 0 and "NameError" not in printed, printed
+
+
+def test_only_a_crash_stops_the_suite(project: Path) -> None:
+    """The store prints exceptions that it has handled, gives wrong answers, and fails with an ordinary error."""
+    handled = ("import traceback", "try: typo", "except NameError: traceback.print_exc(); traceback.print_stack()")
+    insert(project / "server.py", PUT, *handled, "value = b'wrong'")
+    error = ("from control.grammar import CommandError", "raise CommandError('not today')")
+    insert(project / "master.py", PRINT_STORE, *handled, *error)
+    status, printed = run_pytest(project)
+    assert status == 0 and "1 passed" in printed and "NameError" not in printed, printed
