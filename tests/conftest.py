@@ -31,6 +31,7 @@ from support.command_pairs import CommandPair, needs_test
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders, full_device
+from support.time_limit import TimeLimit
 
 from tools.dev import driver
 
@@ -155,6 +156,9 @@ def pytest_configure(config: pytest.Config) -> None:
     if HAS_HYPOTHESIS and not config.option.all and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
     config.pluginmanager.register(missing_packages)
+    limit = 3 * driver.LIMIT_SECONDS  # by default, the same as faulthandler_timeout
+    if limit < float(config.getini("faulthandler_timeout")) and not is_search(config):
+        config.pluginmanager.register(TimeLimit(limit, is_exempt=is_long))
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())
 

@@ -87,3 +87,27 @@ def test_only_a_crash_stops_the_suite(project: Path) -> None:
     insert(project / "master.py", PRINT_STORE, *handled, *error)
     status, printed = run_pytest(project)
     assert status == 0 and "1 passed" in printed and "NameError" not in printed, printed
+
+
+# -- a test that hangs -------------------------------------------------------------------------------------
+
+HANGING_TESTS = """
+import os, time, pytest
+
+@pytest.fixture(scope="module")
+def endless():
+    while True: pass
+
+def test_read(): os.read(os.pipe()[0], 1)
+def test_fixture(endless): ...
+
+@pytest.mark.long
+def test_long(): time.sleep(1.5)
+"""
+
+
+def test_patience_bounds_every_quick_test(project: Path) -> None:
+    (project / "tests/test_mine.py").write_text(HANGING_TESTS)
+    _, printed = run_pytest(project, "tests/test_mine.py", "-n2", DAADKVS_PATIENCE="0.4")
+    assert "1 failed, 1 passed, 1 error" in printed and "test_long" not in printed, printed
+    assert "os.read(" in printed and "DAADKVS_PATIENCE" in printed

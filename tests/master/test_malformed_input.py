@@ -11,6 +11,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.background import read_line, running
 from support.lone_server import MIB
 
 from control import grammar
@@ -86,17 +87,15 @@ def test_non_blocking_stdin() -> None:
     """Some programs leave it in this state: reading fails with EAGAIN instead of blocking."""
     reader, writer = os.pipe()
     os.set_blocking(reader, False)
-    with subprocess.Popen(command(), stdin=reader, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    with running(command(), stdin=reader, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         os.close(reader)
-        assert process.stdout is not None and process.stderr is not None
         wait_until(lambda: run_directory(process.pid), "the start")
         os.write(writer, b"joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n")
-        assert process.stdout.readline() == b"k:v\n"
+        assert read_line(process.stdout.fileno()) == b"k:v\n"
         os.write(writer, b"get 5 l")
         os.close(writer)
-        assert process.stdout.read() == b"l:ERR_KEY\n"
-        assert process.stderr.read() == b""
-        assert process.wait(LIMIT_SECONDS) == 0
+        assert process.communicate(timeout=LIMIT_SECONDS) == (b"l:ERR_KEY\n", b"")
+        assert process.returncode == 0
 
 
 def test_binary_scripts(tmp_path: Path) -> None:
@@ -106,9 +105,10 @@ def test_binary_scripts(tmp_path: Path) -> None:
         executable.write_bytes(python.read(64 * 1024))
     os.mkfifo(pipe)
     feeder = threading.Thread(target=lambda: pipe.write_bytes(b"joinServer 0\0\njoinServer 0\nprintStore 0"))
+    feeder.daemon = True  # it blocks forever if the master doesn't open the pipe
     feeder.start()
     result = run(b"\0\0\n\0", str(executable), str(pipe), "-")
-    feeder.join()
+    feeder.join(LIMIT_SECONDS)
     assert (result.stdout, result.status) == (b"", 1)
     assert all(error.startswith("error: ") and error.isprintable() and len(error) < 300 for error in result.errors)
     assert [error for error in result.errors if str(pipe) in error] == [

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support.background import running
 
 from tools.dev.driver import LIMIT_SECONDS, Result, command, run
 
@@ -74,7 +75,7 @@ def test_file_removed_after_start(tmp_path: Path) -> None:
     second.write_text("nonsense\n")
     third.write_text("get 5 k\n")
     argv = command(str(first), str(second), str(third))
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as master:
+    with running(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as master:
         with first.open("w") as writer:  # from here on the first is being read
             second.unlink()
             writer.write(f"{PAIR}put 5 k v\n")

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import select
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
 
 import pytest
+from support.background import read_line
 from support.batches import PADDING, run_batched
 from support.results import assert_errors, assert_silent
 
@@ -183,14 +183,3 @@ def test_lockstep_harness(options: tuple[str, ...]) -> None:
     finally:
         process.kill()
         process.wait()
-
-
-def read_line(fd: int) -> bytes:
-    """Read a line byte by byte; each byte must arrive within a minute."""
-    line = b""
-    while not line.endswith(b"\n"):
-        assert select.select([fd], [], [], 60)[0], f"no answer, so far {line!r}"
-        byte = os.read(fd, 1)
-        assert byte, f"the end, after {line!r}"
-        line += byte
-    return line

@@ -1,11 +1,12 @@
-"""Start processes that never exit by themselves."""
+"""Start processes that never exit by themselves, and read from them."""
 
 import os
+import select
 import subprocess
 import tempfile
 from contextlib import contextmanager
 
-from tools.dev.driver import run_directory
+from tools.dev.driver import LIMIT_SECONDS, run_directory
 
 
 @contextmanager
@@ -27,3 +28,14 @@ def starting_master(command, **options):
         with running([*command, "--hosts", pipe], **options) as master, open(pipe, "wb"):  # waits for the reader
             assert run_directory(master.pid) is None
             yield master
+
+
+def read_line(fd):
+    """Read a line with a timeout, which `readline` doesn't have. Nothing after the line is consumed."""
+    line = b""
+    while not line.endswith(b"\n"):
+        assert select.select([fd], [], [], LIMIT_SECONDS)[0], f"no answer, so far {line!r}"
+        byte = os.read(fd, 1)
+        assert byte, f"the end, after {line!r}"
+        line += byte
+    return line
