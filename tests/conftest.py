@@ -24,7 +24,7 @@ if missing := [name for name in environment.PACKAGES if name not in environment.
 
 pytest.register_assert_rewrite("support.command_pairs", "support.play_walk")
 
-from support import forking, missing_packages, smoke_test
+from support import forking, missing_packages, smoke_test, stderr_report
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
 from support.command_pairs import CommandPair, needs_test
@@ -156,6 +156,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if HAS_HYPOTHESIS and not config.option.all and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
     config.pluginmanager.register(missing_packages)
+    config.pluginmanager.register(stderr_report)
     limit = 3 * driver.LIMIT_SECONDS  # by default, the same as faulthandler_timeout
     if limit < float(config.getini("faulthandler_timeout")) and not is_search(config):
         config.pluginmanager.register(TimeLimit(limit, is_exempt=is_long))

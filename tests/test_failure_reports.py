@@ -111,3 +111,53 @@ def test_patience_bounds_every_quick_test(project: Path) -> None:
     _, printed = run_pytest(project, "tests/test_mine.py", "-n2", DAADKVS_PATIENCE="0.4")
     assert "1 failed, 1 passed, 1 error" in printed and "test_long" not in printed, printed
     assert "os.read(" in printed and "DAADKVS_PATIENCE" in printed
+
+
+# -- the stderr of a failing test --------------------------------------------------------------------------
+
+FAILING_TESTS = r"""
+import subprocess, pytest
+from tools.dev.driver import MasterProcess, run
+
+@pytest.fixture
+def before():
+    assert not run("set" + "up").status
+
+@pytest.fixture
+def after():
+    yield
+    assert not run("tear" + "down").status
+
+def test_passes(): run("pass" + "ing")
+def test_setup(before): ...
+def test_teardown(after): ...
+
+def test_running_master():
+    with MasterProcess() as master:
+        master.do("run" + "ning")
+        master.do()
+        assert False
+
+def test_long_text():
+    run("".join(f"word{number}\n" for number in range(5000)))
+    assert False
+
+def test_timeout():
+    run("")  # starts the fork server
+    run("joinServer 0\nprintStore 0\n", timeout=3)
+"""
+
+
+def test_failure_shows_stderr(project: Path) -> None:
+    (project / "tests/test_mine.py").write_text(FAILING_TESTS)
+    insert(project / "master.py", PRINT_STORE, r"os.write(2, b'unfinished\xff')", "import time; time.sleep(100)")
+    (project / "tests/commands").mkdir()
+    (project / "tests/commands/mine.txt").write_text("stabilise\n")
+    (project / "tests/commands/mine.out").write_text("k:v\n")
+    _, printed = run_pytest(project, "-n2", "-rP", "--tb=short")
+    sections = [part.partition("\n__")[0] for part in printed.split(" stderr of the master ")[1:]]
+    assert len(sections) == 6, printed
+    for text in ("setup", "teardown", "running", "did you mean stabilize?", "word0\n", "word4999", r"unfinished\xff"):
+        assert sum(text in section.partition("\n==")[0] for section in sections) == 1, (text, printed)
+    assert "word2500" not in printed and "characters omitted" in printed
+    assert "passing" not in printed and "mark-" not in printed

@@ -95,6 +95,10 @@ class ForkedProcess:
             stdout, stderr = (stream and pool.submit(stream.read) for stream in (self.stdout, self.stderr))
             try:
                 self.wait(timeout)
+            except subprocess.TimeoutExpired as error:
+                self.kill()
+                error.stderr = stderr and stderr.result()
+                raise
             finally:
                 self.kill()
             return stdout and stdout.result(), stderr and stderr.result()

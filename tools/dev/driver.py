@@ -60,6 +60,14 @@ def command_with_titles(*options: str) -> list[str]:
 launcher: Any = subprocess
 """Provides `run` and `Popen` for masters. tests/conftest.py substitutes a module that forks them."""
 
+stderr_log: dict[object, list[bytes]] | None = None
+"""If this is a dictionary, it collects the stderr of each master. tests/support/stderr_report.py sets it."""
+
+
+def _log_stderr(master: object, data: bytes) -> None:
+    if stderr_log is not None:
+        stderr_log.setdefault(master, []).append(data)
+
 
 def run(
     script: str | bytes,
@@ -76,7 +84,12 @@ def run(
     data = script.encode() if isinstance(script, str) else script
     variables = {**os.environ, **(environment or {})}
     argv = [*prefix, *command(*options)]
-    done = launcher.run(argv, input=data, capture_output=True, cwd=cwd, timeout=timeout, env=variables)
+    try:
+        done = launcher.run(argv, input=data, capture_output=True, cwd=cwd, timeout=timeout, env=variables)
+    except subprocess.TimeoutExpired as error:
+        _log_stderr(object(), error.stderr or b"")
+        raise
+    _log_stderr(object(), done.stderr)
     return Result(done.stdout, done.stderr.decode("utf-8", "surrogateescape"), done.returncode)
 
 
@@ -121,6 +134,7 @@ class MasterProcess:
     def _read_errors(self) -> None:
         assert self.process.stderr is not None
         for line in self.process.stderr:
+            _log_stderr(self, re.sub(rb"error: .*unknown command: mark-\d+\n", b"", line))
             self._errors.put(line.decode("utf-8", "surrogateescape").rstrip("\n"))
         self._errors.put(None)
 
