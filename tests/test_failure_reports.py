@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 from support.sources import copy_sources, copy_test_support, edit
 
-from tools.dev.driver import LIMIT_SECONDS
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 
@@ -161,3 +162,40 @@ def test_failure_shows_stderr(project: Path) -> None:
         assert sum(text in section.partition("\n==")[0] for section in sections) == 1, (text, printed)
     assert "word2500" not in printed and "characters omitted" in printed
     assert "passing" not in printed and "mark-" not in printed
+
+
+# -- the rules for pairs -----------------------------------------------------------------------------------
+
+START = "joinServer 0\njoinClient 5 0\n"
+MOVE = START + "joinServer 1\nput 5 k v\ncreateConnection 5 1\nbreakConnection 5 0\nget 5 k\n"
+
+RULE_TESTS = ("tests/master/test_command_files.py", "tests/tools/grading/judging/test_pitfalls.py")
+
+BROKEN_RULES = {
+    "gossip": (MOVE, "k:ERR_DEP\n", "no_other_output", "one possible output"),
+    "extension": (START + "shapeConnection 5 0 1ms\n", "", "exactly_the_nine", "nine standard commands"),
+    "own command": (START + "mine\n", "", "exactly_the_nine or no_other_output", "nine standard commands"),
+    "space": (START + "put 5 k v \n", "", "bundled_suites", "grader"),
+    "header": (f"#: timeout = soon\n{START}get 5 k\n", "k:ERR_KEY\n", "full_marks", "grader"),
+}
+
+
+@pytest.mark.parametrize(("script", "output", "tests", "rule"), BROKEN_RULES.values(), ids=BROKEN_RULES)
+def test_right_pair_is_told_the_rule(project: Path, script: str, output: str, tests: str, rule: str) -> None:
+    insert(project / "control/grammar.py", '    "killServer": Syntax(1, ("id",)),\n', '"mine": Syntax(0, ()),')
+    insert(project / "master.py", '    "killServer": kill_server,\n', '"mine": lambda cluster: None,')
+    commands = project / "tests/commands"
+    commands.mkdir()
+    for path in (*RULE_TESTS, "tests/commands/all-nine-commands.txt", "tests/commands/all-nine-commands.out"):
+        (project / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / path, project / path)
+    for folder in (commands, commands / "deeper"):
+        folder.mkdir(exist_ok=True)
+        (folder / "mine.txt").write_text(script)
+        (folder / "mine.out").write_text(output)
+    _, printed = run_pytest(project, "--tb=short", "-rN", "-k", f"mine.txt or {tests}")
+    _, *failures = printed.split("\n___")
+    assert len(failures) == len(tests.split(" or ")) and "deeper" not in printed, printed
+    for failure in failures:
+        assert "tests/commands/mine.txt" in failure and rule in failure, printed
+        assert "A pair in a subfolder is only run and compared." in failure

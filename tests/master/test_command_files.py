@@ -1,24 +1,31 @@
 """The scripts in tests/commands/, which users pipe into the master: NAME.txt must print exactly NAME.out.
 
-They use only the nine standard commands, cause no errors, and have one possible output however gossip runs. Scripts
-that need more are transcripts (see test_transcripts.py). Each pair is also a test itself (support/command_pairs.py).
-A pair in a subfolder is only that, so it may use any command.
+These tests check the rules for the pairs directly in that folder, which CONTRIBUTING.md lists. Each pair, in a
+subfolder too, is also a test itself (support/command_pairs.py).
 """
 
 from __future__ import annotations
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from support.command_pairs import COMMAND_FILES, copy_command_files
+from support.command_pairs import COMMAND_FILES, GRADER_RULE, copy_command_files, fail_rule
 
 from checking.outcomes.analysis import outcomes
 from control import grammar
+from formats.commands import UnsupportedCommandError
 from formats.text import clean
 from tools.dev.driver import ROOT
+
+NINE_COMMANDS = {
+    *("joinServer", "killServer", "joinClient", "breakConnection", "createConnection"),
+    *("stabilize", "printStore", "put", "get"),
+}
+NINE_COMMANDS_RULE = "use only the nine standard commands"
 
 each_script = pytest.mark.parametrize("script", COMMAND_FILES, ids=lambda path: path.stem)
 
@@ -35,18 +42,29 @@ def test_python3_master_py() -> None:
 
 @each_script
 def test_no_other_output_is_possible(script: Path) -> None:
-    found = outcomes(script.read_bytes())
-    assert found.is_always_the_same
+    try:
+        found = outcomes(script.read_bytes())
+    except UnsupportedCommandError as error:
+        fail_rule(NINE_COMMANDS_RULE, f"{script}: {error}")
+    if not found.is_always_the_same:
+        problem = f"{script}: other outputs may be possible; see `./daadkvs outcomes {shlex.quote(str(script))}`"
+        fail_rule("have one possible output, however gossip runs", problem)
     assert found.stdouts == {script.with_suffix(".out").read_bytes()}
 
 
 def test_exactly_the_nine_commands_are_used() -> None:
-    lines = [line for script in COMMAND_FILES for line in clean(script.read_bytes()).split(b"\n")]
-    used = {command.name for command in map(grammar.parse, lines) if command}
-    assert used == {
-        *("joinServer", "killServer", "joinClient", "breakConnection", "createConnection"),
-        *("stabilize", "printStore", "put", "get"),
-    }
+    used = set()
+    for script in COMMAND_FILES:
+        for number, line in enumerate(clean(script.read_bytes()).split(b"\n"), 1):
+            try:
+                command = grammar.parse(line)
+            except grammar.CommandError as error:  # wrong in a subfolder too
+                pytest.fail(f"{script}: line {number}: {error}", pytrace=False)
+            if command:
+                if command.name not in NINE_COMMANDS:
+                    fail_rule(NINE_COMMANDS_RULE, f"{script}: line {number} uses {command.name}")
+                used.add(command.name)
+    assert used == NINE_COMMANDS
 
 
 @pytest.mark.long
@@ -54,6 +72,9 @@ def test_exactly_the_nine_commands_are_used() -> None:
 def test_grade_gives_full_marks(tmp_path: Path) -> None:
     command = [sys.executable, "scripts/grade.py", copy_command_files(tmp_path), "--master", ROOT / "master.py"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)
+    # Some files test unusual spellings.
     unexpected = [line for line in done.stderr.splitlines() if " is sent as written, " not in line]
-    assert (done.returncode, unexpected) == (0, [])  # some files test unusual spellings
+    if any(str(tmp_path) in line for line in unexpected):
+        fail_rule(GRADER_RULE, "\n".join(unexpected), tmp_path)
+    assert (done.returncode, unexpected) == (0, [])
     assert f"{len(COMMAND_FILES)} of {len(COMMAND_FILES)} points" in done.stdout

@@ -6,6 +6,7 @@ import shutil
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
+from typing import NoReturn
 
 import pytest
 
@@ -17,6 +18,8 @@ COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if
 SCRIPT_SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
 """The same as the grader's. Importing those would make every test depend on the grader."""
 
+GRADER_RULE = "get no warning or error from the grader"
+
 
 def copy_command_files(folder: Path) -> Path:
     """Copy the pairs for the grader, which might object to a user's other files and subfolders, such as answers/."""
@@ -24,6 +27,13 @@ def copy_command_files(folder: Path) -> Path:
         shutil.copy(script, folder)
         shutil.copy(script.with_suffix(".out"), folder)
     return folder
+
+
+def fail_rule(rule: str, problems: str, copy: Path = ROOT / "tests/commands") -> NoReturn:
+    """Fail because of a rule for `COMMAND_FILES`. *problems* names the files, or those in a *copy* of their folder."""
+    problems = problems.strip().replace(str(copy), "tests/commands")
+    advice = "A pair in a subfolder is only run and compared."
+    pytest.fail(f"{problems}\nA pair directly in tests/commands/ must {rule}. {advice}", pytrace=False)
 
 
 def needs_test(path: Path) -> bool:

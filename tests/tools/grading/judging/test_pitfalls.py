@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.command_pairs import copy_command_files
+from support.command_pairs import GRADER_RULE, copy_command_files, fail_rule
 from support.grades import grade, hand_in
 
 from tools.dev.driver import ROOT
@@ -54,8 +54,12 @@ def test_no_warning(script, tmp_path):
 
 def test_bundled_suites(tmp_path):
     assert read_suite(ASSIGNMENT / "tests").warnings == read_suite(ASSIGNMENT / "durability").warnings == ()
-    warned = [Path(warning.partition(": ")[0]).stem for warning in read_suite(copy_command_files(tmp_path)).warnings]
-    assert warned == ["lines-a-value-keeps-inner-whitespace", "lines-comments-and-whitespace", "lines-that-end-in-crlf"]
+    expected = ["lines-a-value-keeps-inner-whitespace", "lines-comments-and-whitespace", "lines-that-end-in-crlf"]
+    found = read_suite(copy_command_files(tmp_path)).warnings
+    warned = [Path(warning.partition(": ")[0]).stem for warning in found]
+    if unexpected := [warning for warning, name in zip(found, warned, strict=True) if name not in expected]:
+        fail_rule(GRADER_RULE, "\n".join(unexpected), tmp_path)
+    assert warned == expected
 
 
 @pytest.mark.long
