@@ -158,6 +158,7 @@ class LineEditor:
     def _abort(self) -> None:
         app = self._session.app
         if app.future is not None and not app.future.done():
+            stop_search()  # or the next line would be typed into the search field
             app.exit(exception=EOFError())
 
     # -- keys ----------------------------------------------------------------------------------------------
@@ -189,6 +190,11 @@ class LineEditor:
                 _end_search(event)
                 _press_last(event)
 
+        @bindings.add("c-c", filter=is_searching)
+        def _(event: KeyPressEvent) -> None:
+            stop_search()
+            _press_last(event)
+
         @bindings.add("c-@")
         def _(event: KeyPressEvent) -> None:
             """Ignore Ctrl-Space, which would start a selection and block typing."""
@@ -215,6 +221,10 @@ class LineEditor:
         if not others:
             buffer.insert_text(first)
             return
+        if is_searching():
+            stop_search()
+            buffer = get_app().current_buffer
+            buffer.history_forward(count=sys.maxsize)  # back to the new line, so that no match joins the first one
         before, after = buffer.document.text_before_cursor, buffer.document.text_after_cursor
         *self._pasted, last = others
         self._unfinished = last + after

@@ -484,6 +484,49 @@ def test_cursor_keys_end_a_search_and_move(tmp_path: Path) -> None:
         assert terminal.lines[2:4] == [PROMPT + "# type|d"] * 2
 
 
+SEARCHES = ("", "pear", f"pear{CTRL_R}{CTRL_R}", "no such line")
+"""What is typed after Ctrl-R. Only a repeated Ctrl-R moves prompt_toolkit's buffer to the match."""
+
+
+@pytest.mark.long
+def test_ctrl_c_in_a_search_discards_the_line(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.do("# a pear")
+        for search in SEARCHES:
+            terminal.type(f"# half{CTRL_R}{search}")
+            terminal.until_shown("i-search")
+            terminal.type(f"{CTRL_C}# next")
+            terminal.until(lambda: terminal.line.endswith("# next"), "the next line")
+            assert terminal.line == f"{PROMPT}# next", search
+            terminal.type("\r")
+            terminal.until_prompt()
+        terminal.type(f"# half{CTRL_R}pear")
+        terminal.until(lambda: "i-search)`pear" in terminal.line, "the search")
+        terminal.send_signal(signal.SIGINT)  # as from another terminal
+        terminal.until_prompt()
+        terminal.type(f"# half{CTRL_R}pear\x07 kept\r")  # Ctrl-G
+        terminal.until_shown(f"{PROMPT}# half kept")
+
+
+@pytest.mark.long
+def test_lines_pasted_into_a_search_run_at_once(tmp_path: Path) -> None:
+    """The line that the search has found doesn't join the first of them."""
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.do("# a pear")
+        for number, search in enumerate(SEARCHES):
+            terminal.type(CTRL_R + search + paste(f"put 5 k v{number}\rget 5 k\r# unfinished"))
+            terminal.until(lambda: terminal.line == f"{PROMPT}# unfinished", "the last line")
+            assert terminal.lines[-2] == f"k:v{number}"
+            terminal.type("\r")
+            terminal.until_prompt()
+        terminal.type(f"get 5 {CTRL_R}pear{CTRL_R}" + paste("k\r"))  # as without the search
+        terminal.until(lambda: terminal.lines.count("k:v3") == 2, "the answer")
+        terminal.until_prompt()
+        terminal.type(CTRL_R + paste("v1") + "\r")
+        terminal.until(lambda: terminal.lines[-2:] == [f"{PROMPT}put 5 k v1", PROMPT.rstrip()], "the match")
+
+
 LINES_AND_KEYS = [
     ("put 5 k v1", ["put 5 k v1", "\r"]),
     ("put 5 k v2", [UP, "\x7f", "2", "\r"]),
