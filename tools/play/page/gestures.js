@@ -6,12 +6,21 @@ import { svgElement } from "./elements.js";
 import { distance, intersect, pathThrough } from "./geometry.js";
 
 const MIN_DRAG = 6; // pixels
+const DOUBLE_CLICK_MS = 500;
+const DOUBLE_CLICK_RADIUS = 10; // pixels
+const DOUBLE_TAP_RADIUS = 25;
 const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 /** Cuts a line, or restores it if it is broken. */
 const toggle = ({ pairs, isBroken }) => (isBroken ? link : cut)(pairs);
 
+/** Returns the id of the node that an event hit, or null. */
+const nodeOf = ({ target }) => target.closest("[data-id]")?.dataset.id ?? null;
+
 export class Gestures {
+  nodeClick = null; // {id, x, y, timeStamp, scrollY}: the latest click on a node, and where it left the page
+  isPressIgnored = false;
+
   /** `run` takes a builder (see commands.js). `select` is called with the id of a node, or with null. */
   constructor(picture, run, select) {
     Object.assign(this, { picture, run, select });
@@ -21,6 +30,9 @@ export class Gestures {
     // touchend would not do: it never gets here if a redraw has replaced the element that was touched.
     picture.svg.addEventListener("touchstart", (event) => event.preventDefault(), { passive: false });
     picture.svg.addEventListener("keydown", (event) => this.onKey(event));
+    for (const type of ["pointerdown", "mousedown", "click"]) {
+      addEventListener(type, (event) => this.ignoreSecondClick(event), true);
+    }
   }
 
   point({ clientX, clientY }) {
@@ -33,7 +45,7 @@ export class Gestures {
     document.activeElement.closest("input")?.blur(); // it would keep the presenter's keys
     if (press.button || !press.isPrimary || !view || press.target.closest(".message")) return;
     const start = this.point(press);
-    const id = press.target.closest("[data-id]")?.dataset.id ?? null;
+    const id = nodeOf(press);
     const line = lines.find(({ node }) => node.contains(press.target));
     const listeners = new AbortController();
     const on = (type, listener) => svg.addEventListener(type, listener, { signal: listeners.signal });
@@ -54,8 +66,29 @@ export class Gestures {
       const commands = drag ? drag.commands(this.point(event)) : line && toggle(line);
       end();
       if (commands) this.run(commands);
-      else if (!drag) this.select(id);
+      else if (!drag) this.selectByClick(id, event);
     });
+  }
+
+  selectByClick(id, { x, y, timeStamp }) {
+    this.select(id);
+    this.nodeClick = id === null ? null : { id, x, y, timeStamp, scrollY };
+  }
+
+  /** Ignores the second half of a double click or tap if it misses the node, which the first may have scrolled away. */
+  ignoreSecondClick(event) {
+    if (event.type === "pointerdown") {
+      const first = this.nodeClick;
+      this.isPressIgnored =
+        first?.scrollY === scrollY &&
+        nodeOf(event) !== first.id &&
+        event.timeStamp - first.timeStamp <= DOUBLE_CLICK_MS &&
+        distance(first, event) <= (event.pointerType === "mouse" ? DOUBLE_CLICK_RADIUS : DOUBLE_TAP_RADIUS);
+    }
+    const isByKey = event.type === "click" && event.detail === 0;
+    if (!this.isPressIgnored || isByKey) return;
+    event.stopPropagation();
+    if (event.type !== "pointerdown") event.preventDefault(); // cancelling pointerdown would hide its mousedown
   }
 
   /** Starts a stroke that cuts every link it crosses. */
