@@ -329,7 +329,11 @@ replica_of = attrgetter("server", "incarnation")
 wire_dot_of = attrgetter("server", "incarnation", "counter")
 past_of = attrgetter("past")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")
-"""The sort key of last-writer-wins: the timestamp, and then the dot."""
+"""The sort key of last-writer-wins: the timestamp, and then the dot.
+
+Servers pick the winner with this, and sessions check it with `is_older`. Both hold the rule of last-writer-wins, so
+change them together. Changing only the order of siblings gives ERR_DEP after `stabilize`.
+"""
 
 
 def happened_before(version: Versioned, other: Versioned) -> bool:
@@ -341,7 +345,11 @@ def happened_before(version: Versioned, other: Versioned) -> bool:
 
 
 def is_older(version: Versioned, other: Versioned) -> bool:
-    """Return whether a write is older than the *other*: it happened before it, or is concurrent and loses to it."""
+    """Return whether a write is older than the *other*: it happened before it, or is concurrent and loses to it.
+
+    This and `rank` both hold the rule of last-writer-wins, so change them together. If they disagree, a session rejects
+    the servers' winner, and gets ERR_DEP after `stabilize`.
+    """
     if version.timestamp == other.timestamp:  # the same put, perhaps stored by two servers during a fail-over
         return False
     if happened_before(other, version):
