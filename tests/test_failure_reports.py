@@ -117,7 +117,7 @@ def test_patience_bounds_every_quick_test(project: Path) -> None:
 # -- the stderr of a failing test --------------------------------------------------------------------------
 
 FAILING_TESTS = r"""
-import subprocess, pytest
+import pytest
 from tools.dev.driver import MasterProcess, run
 
 @pytest.fixture

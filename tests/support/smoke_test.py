@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, Popen, TimeoutExpired
 
 import pytest
 
+from support.background import running
 from tools.dev.driver import command, run_directory, wait_until
 
 SCRIPT = b"""\
@@ -52,35 +54,31 @@ MASTER_CRASHED = re.compile(r'^Traceback .*\n  File ".*master\.py", .*<module>$|
 
 
 def pytest_sessionstart() -> None:
-    """Run the script with gossip held, so that stabilize has work to do, and then with gossip."""
-    for options in ([], ["--gossip-interval", "0.001"]):
-        with tempfile.TemporaryDirectory() as folder:
-            if stderr := find_crash(Path(folder), *options):
-                print(stderr, ADVICE, sep="\n", file=sys.stderr, flush=True)
-                pytest.exit("no test was run", returncode=1)
+    """Run the script with gossip held, so that stabilize has work to do, and at the same time with gossip."""
+    with ThreadPoolExecutor() as pool:
+        crashes = list(pool.map(find_crash, ([], ["--gossip-interval", "0.001"])))
+    if stderr := next(filter(None, crashes), None):
+        print(stderr, ADVICE, sep="\n", file=sys.stderr, flush=True)
+        pytest.exit("no test was run", returncode=1)
 
 
-def find_crash(folder: Path, *options: str) -> str | None:
+def find_crash(options: list[str]) -> str | None:
     """Run the script, and return the master's stderr if any process had an uncaught exception."""
-    bug, log = folder / "bug", folder / "stderr"
-    argv, environment = command(*options), os.environ | {"NO_COLOR": "1"}
-    with (
-        log.open("wb") as stderr,
-        subprocess.Popen(
-            argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=stderr, env=environment
-        ) as master,
-    ):
-        try:
-            with suppress(AssertionError, subprocess.TimeoutExpired):
-                redirect_bug_file(master, bug)
-                master.communicate(SCRIPT, TIMEOUT_SECONDS)
-        finally:
-            master.kill()
-    text = log.read_text("utf-8", "backslashreplace")
-    return text if bug.exists() or (master.returncode == 1 and MASTER_CRASHED.search(text)) else None
+    environment = os.environ | {"NO_COLOR": "1"}
+    with tempfile.TemporaryDirectory() as folder:
+        bug, log = Path(folder, "bug"), Path(folder, "stderr")
+        with (
+            log.open("wb") as stderr,
+            running(command(*options), stdin=PIPE, stdout=DEVNULL, stderr=stderr, env=environment) as master,
+            suppress(AssertionError, TimeoutExpired),
+        ):
+            redirect_bug_file(master, bug)
+            master.communicate(SCRIPT, TIMEOUT_SECONDS)
+        text = log.read_text("utf-8", "backslashreplace")
+        return text if bug.exists() or (master.returncode == 1 and MASTER_CRASHED.search(text)) else None
 
 
-def redirect_bug_file(master: subprocess.Popen[bytes], target: Path) -> None:
+def redirect_bug_file(master: Popen[bytes], target: Path) -> None:
     """Make the run's file `bug` (see rpc/debugging.py) a link to *target*, which outlasts the run directory.
 
     Only that file tells an uncaught exception from a traceback that the code prints on purpose.
