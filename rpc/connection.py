@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import errno
 import inspect
+import math
 import os
 import select
 import socket
@@ -98,7 +99,11 @@ class CallInterruptedError(Exception):
     """A wait was interrupted through the descriptor given to `set_interrupt_fd`."""
 
 
+DEFERRED_POLL_SECONDS = 0.02
+"""How often a wait checks whether an interrupt is still deferred. The descriptor stays readable, so it can't tell."""
+
 _interrupt_fd: int | None = None
+_deferred_until = 0.0  # on the monotonic clock
 
 
 def set_interrupt_fd(fd: int | None) -> None:
@@ -111,9 +116,19 @@ def set_interrupt_fd(fd: int | None) -> None:
     _interrupt_fd = fd
 
 
+def defer_interrupts(seconds: float) -> None:
+    """Let waits ignore an interrupt for the next *seconds*; it stays pending. 0 ends this, even for a current wait."""
+    global _deferred_until
+    _deferred_until = time.monotonic() + seconds
+
+
+def _is_deferred() -> bool:
+    return time.monotonic() < _deferred_until
+
+
 def check_interrupt() -> None:
-    """Raise CallInterruptedError if an interrupt is pending. This is for waits other than calls."""
-    if _interrupt_fd is not None and select.select([_interrupt_fd], [], [], 0)[0]:
+    """Raise CallInterruptedError if an interrupt is pending and not deferred. This is for waits other than calls."""
+    if _interrupt_fd is not None and not _is_deferred() and select.select([_interrupt_fd], [], [], 0)[0]:
         raise CallInterruptedError
 
 
@@ -230,9 +245,19 @@ class SocketStream(Stream):  # type: ignore[misc]
         for fd, _ in events:
             if fd != self._interrupt_fd:
                 return True
-        if events and timeout != 0:
-            raise CallInterruptedError
-        return False
+        return bool(events) and timeout != 0 and self._await_bytes_while_deferred(timeout)
+
+    def _await_bytes_while_deferred(self, timeout: float | None) -> bool:
+        """Keep waiting despite a pending interrupt. Raises CallInterruptedError as soon as it is not deferred."""
+        poller = select.poll()
+        poller.register(self._open(), select.POLLIN)
+        end = math.inf if timeout is None else time.monotonic() + timeout
+        while _is_deferred():
+            if (remaining := end - time.monotonic()) <= 0:
+                return False
+            if poller.poll(min(remaining, DEFERRED_POLL_SECONDS) * 1000):
+                return True
+        raise CallInterruptedError
 
     def _receive(self, count: int) -> None:
         """Append what has arrived to the buffer. *count* is the number of bytes still needed."""

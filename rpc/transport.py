@@ -51,6 +51,7 @@ from rpc.connection import (
     check_interrupt,
     clear_interrupt,
     close_reason_frame,
+    defer_interrupts,
     describe_error,
     set_interrupt_fd,
 )
@@ -74,6 +75,7 @@ __all__ = [  # re-exported, so that other layers need only this module
     "check_socket_directory",
     "clear_interrupt",
     "connect",
+    "defer_interrupts",
     "describe_error",
     "discard",
     "listen",

@@ -233,7 +233,8 @@ def test_ctrl_c_stops_a_listing(tmp_path: Path) -> None:
     assert run(f"joinServer 0\njoinClient 5 0\n{puts}", f"--data-dir={tmp_path}/data").status == 0
     with Terminal(tmp_path, f"--data-dir={tmp_path}/data") as terminal:
         terminal.do("joinServer 0")
-        for line in ("printStore 0", "versions 0"):
+        (tmp_path / "script").write_text("printStore 0\n")
+        for line in ("printStore 0", "versions 0", "run ~/script"):
             terminal.raw = b""
             terminal.type(f"{line}\r")
             terminal.until(lambda: b"key0:" in terminal.raw, "the listing")

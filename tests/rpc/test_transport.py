@@ -42,6 +42,22 @@ def test_notifications_never_block_the_peer(socket_folder: Path) -> None:
             assert handled.acquire(timeout=LIMIT_SECONDS), "the peer is blocked"
 
 
+def test_deferred_interrupt_stays_pending() -> None:
+    """The wait for a host's agent checks for interrupts this way."""
+    reader, writer = socket.socketpair()
+    with reader, writer:
+        writer.send(b"signal")
+        transport.set_interrupt_fd(reader.fileno())
+        try:
+            transport.defer_interrupts(LIMIT_SECONDS)
+            transport.check_interrupt()
+            transport.defer_interrupts(0)
+            with pytest.raises(transport.CallInterruptedError):
+                transport.check_interrupt()
+        finally:
+            transport.set_interrupt_fd(None)
+
+
 UNSENDABLE = {"list": [1], "dict": (1, (b"", {})), "Replica": Replica(1, 2)}
 
 
