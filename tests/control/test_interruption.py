@@ -9,10 +9,12 @@ import fcntl
 import os
 import re
 import signal
+import sys
 from collections import Counter
 from pathlib import Path
 
 import pytest
+from support.sources import copy_sources, edit
 from support.terminal import Terminal
 
 from tools.dev.driver import processes, send_signal, state, titles, wait_until
@@ -197,6 +199,41 @@ def test_interrupted_start_can_be_repeated(tmp_path: Path) -> None:
         assert terminal.do("get 7 k") == ["k:v"]
         run.check_processes()
         run.check_links()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("line", ["createConnection 5 1", "joinClient 5 1"])
+def test_interrupted_connection_with_a_shape_is_made(tmp_path: Path, line: str) -> None:
+    with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:
+        run = PromptCluster(terminal)
+        for setup in ("stabilize", "breakConnection 5 0", "shapeConnection 5 1 1ms"):
+            run.do(setup)
+        pid = run.stop("client 5")
+        assert run.interrupt(line) == [f"error: {line.split()[0]}: {MAY_BE}"]
+        os.kill(pid, signal.SIGCONT)
+        assert terminal.do("get 5 k") == ["k:v"]
+
+
+@pytest.mark.long
+def test_interrupted_join_with_a_shape_gossips(tmp_path: Path) -> None:
+    """Server 2 blocks when it receives its shapes, which is after its start, until a lock is free."""
+    copy_sources(tmp_path)
+    gate, loop = tmp_path / "gate", "            for neighbour, *shape in neighbours:\n"
+    wait = f"            import fcntl\n            with open({str(gate)!r}) as gate: fcntl.flock(gate, fcntl.LOCK_SH)\n"
+    edit(tmp_path / "server.py", loop, wait + loop)
+    gate.touch()
+    program = [sys.executable, str(tmp_path / "master.py")]
+    with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0.05", program=program) as terminal:
+        run = PromptCluster(terminal)
+        run.do("shapeConnection 0 2 1ms")
+        with gate.open() as held:
+            fcntl.flock(held, fcntl.LOCK_EX)
+            terminal.type("joinServer 2\r")
+            terminal.until_shown("waiting for server 2")
+            terminal.type(CTRL_C)
+            terminal.until_shown(MAY_BE)
+        run.do("put 5 new v")
+        wait_until(lambda: "new:v" in terminal.do("printStore 2"), "gossip")
 
 
 @pytest.mark.long
