@@ -31,7 +31,7 @@ from prompt_toolkit.keys import Keys
 from prompt_toolkit.layout.processors import Processor, Transformation, TransformationInput
 from prompt_toolkit.output import create_output
 from prompt_toolkit.output.vt100 import Vt100_Output
-from prompt_toolkit.search import accept_search, stop_search
+from prompt_toolkit.search import SearchDirection, accept_search, start_search, stop_search
 from prompt_toolkit.styles import Style
 
 from console.completion import Suggestion, hint, split
@@ -85,6 +85,7 @@ class LineEditor:
         self.input = KeyInput(sys.stdin)
         self._pasted: list[str] = []
         self._unfinished = ""
+        self._before_search = (0, 0)  # the line's index in the history, and the cursor position
         self._session: PromptSession[str] = PromptSession(
             prompt,
             history=_FileHistory(history_path()),
@@ -178,6 +179,13 @@ class LineEditor:
         def _(event: KeyPressEvent) -> None:
             event.current_buffer.complete_state = None  # close the menu; the selected word is already in the line
 
+        for key, direction in (("c-r", SearchDirection.BACKWARD), ("c-s", SearchDirection.FORWARD)):
+            bindings.add(key, filter=~is_searching)(partial(self._start_search, direction))
+
+        @bindings.add("c-g", filter=is_searching)
+        def _(event: KeyPressEvent) -> None:
+            self._cancel_search()
+
         @bindings.add("enter", filter=is_searching)
         def _(event: KeyPressEvent) -> None:
             _end_search(event)
@@ -215,6 +223,18 @@ class LineEditor:
 
         return bindings
 
+    def _start_search(self, direction: SearchDirection, event: KeyPressEvent) -> None:
+        self._before_search = event.current_buffer.working_index, event.current_buffer.cursor_position
+        start_search(direction=direction)
+
+    def _cancel_search(self) -> None:
+        """Restore the line and the cursor. prompt_toolkit would stay at the last match that the search has moved to."""
+        stop_search()
+        buffer = self._session.default_buffer
+        index, position = self._before_search
+        buffer.go_to_history(index)
+        buffer.cursor_position = position
+
     def _paste(self, buffer: Buffer, text: str) -> None:
         """Insert pasted text. Each line that ends in a newline counts as entered."""
         first, *others = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
@@ -222,9 +242,8 @@ class LineEditor:
             buffer.insert_text(first)
             return
         if is_searching():
-            stop_search()
-            buffer = get_app().current_buffer
-            buffer.history_forward(count=sys.maxsize)  # back to the new line, so that no match joins the first one
+            self._cancel_search()
+            buffer = self._session.default_buffer
         before, after = buffer.document.text_before_cursor, buffer.document.text_after_cursor
         *self._pasted, last = others
         self._unfinished = last + after

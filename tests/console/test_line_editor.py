@@ -33,7 +33,8 @@ from support.terminal import (
 
 from tools.dev.driver import state, wait_until
 
-UP, RIGHT, LEFT, HOME, END = (f"\x1b[{letter}" for letter in "ACDHF")
+UP, DOWN, RIGHT, LEFT, HOME, END = (f"\x1b[{letter}" for letter in "ABCDHF")
+CTRL_G, CTRL_L, CTRL_S = "\x07\x0c\x13"
 
 AFTER = "z"  # typed after a prefix key
 
@@ -504,8 +505,26 @@ def test_ctrl_c_in_a_search_discards_the_line(tmp_path: Path) -> None:
         terminal.until(lambda: "i-search)`pear" in terminal.line, "the search")
         terminal.send_signal(signal.SIGINT)  # as from another terminal
         terminal.until_prompt()
-        terminal.type(f"# half{CTRL_R}pear\x07 kept\r")  # Ctrl-G
-        terminal.until_shown(f"{PROMPT}# half kept")
+        assert terminal.do("# next") == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["Ctrl-G", "paste"])
+def test_cancelled_search_restores_the_line(tmp_path: Path, how: str) -> None:
+    """The mark shows the cursor. A pasted newline splits the line there."""
+    lines = {"": "|", f"# half{LEFT}{LEFT}": "# ha|lf", UP + LEFT: "# a fi|g", f"{UP}s{HOME}{RIGHT * 3}": "# a| figs"}
+    searches = [CTRL_R + search for search in (*SEARCHES, f"pear{UP}", f"a{UP}{UP}{DOWN}{DOWN}")]
+    cancel, mark = (f"{CTRL_G}|", "|") if how == "Ctrl-G" else (paste("|\r"), "|\n")
+    with Terminal(tmp_path) as terminal:
+        terminal.do("# a pear")
+        for before, expected in lines.items():
+            for search in (*searches, f"{CTRL_S}pear{CTRL_R}{CTRL_R}"):
+                terminal.type(CTRL_L)
+                terminal.until(lambda: terminal.lines == [PROMPT.rstrip()], "an empty screen")
+                terminal.type(f"# a fig\r{before}{search}{cancel}\r# end\r")
+                terminal.until(lambda: terminal.lines[-2:] == [f"{PROMPT}# end", PROMPT.rstrip()], "the last line")
+                entered = [line[len(PROMPT) :] for line in terminal.lines[1:-2] if not line.startswith("error")]
+                assert entered == expected.replace("|", mark).split("\n"), (before, search)
 
 
 @pytest.mark.long
