@@ -92,11 +92,15 @@ STOP_EVENT_CLOCK = "window.now = 0; Object.defineProperty(Event.prototype, 'time
 """A script after which the test sets the time of each event, so that a busy machine can't stretch a double click."""
 
 
-@pytest.mark.parametrize("device", ["mouse", "finger"])
-def test_double_click_only_selects(chromium: Any, play: PlayProcess, device: str) -> None:
+@pytest.mark.parametrize(("name", "device"), [("chromium", "mouse"), ("chromium", "finger"), ("firefox", "mouse")])
+def test_double_click_only_selects(
+    request: pytest.FixtureRequest, playwright: Any, play: PlayProcess, name: str, device: str
+) -> None:
     viewport = {"width": 768, "height": 730} if device == "mouse" else {"width": 390, "height": 600}
-    options = {"viewport": viewport, "has_touch": device == "finger", "is_mobile": device == "finger"}
-    with visited(chromium, play.address, reduced_motion="reduce", **options) as page:
+    options = {"has_touch": True, "is_mobile": True} if device == "finger" else {}
+    with visited(
+        request.getfixturevalue(name), play.address, viewport=viewport, reduced_motion="reduce", **options
+    ) as page:
         open_lesson(page, play, "2-sessions")
         page.evaluate(STOP_EVENT_CLOCK)
         press, slip = (page.mouse.click, 3) if device == "mouse" else (page.touchscreen.tap, 12)
@@ -116,7 +120,8 @@ def test_double_click_only_selects(chromium: Any, play: PlayProcess, device: str
 
 
 @pytest.mark.parametrize(
-    ("action", "clicks"), [("again", 0), ("later", 1), ("elsewhere", 1), ("after scrolling", 1), ("Enter", 1)]
+    ("action", "clicks"),
+    [("again", 0), ("after rounding", 0), ("later", 1), ("elsewhere", 1), ("after scrolling", 1), ("Enter", 1)],
 )
 def test_only_a_double_click_is_ignored(chromium: Any, play: PlayProcess, action: str, clicks: int) -> None:
     """A button covers the window, so that every press after the selection hits a control."""
@@ -131,7 +136,8 @@ def test_only_a_double_click_is_ignored(chromium: Any, play: PlayProcess, action
             Object.assign(cover.style, {position: "fixed", inset: 0, width: "100%", height: "100%", zIndex: 99});
             Object.assign(cover, {clicks: 0, onclick: () => cover.clicks++}).focus({preventScroll: true});
         }""")
-        page.evaluate({"later": "now += 550", "after scrolling": "scrollBy(0, -20)"}.get(action, "now += 450"))
+        scripts = {"later": "now += 550", "after rounding": "scrollBy(0, -2)", "after scrolling": "scrollBy(0, -4)"}
+        page.evaluate(scripts.get(action, "now += 450"))
         page.mouse.move(x + 20 * (action == "elsewhere"), y)
         page.mouse.down()
         page.keyboard.press("Enter") if action == "Enter" else page.mouse.up()

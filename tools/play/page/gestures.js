@@ -9,6 +9,7 @@ const MIN_DRAG = 6; // pixels
 const DOUBLE_CLICK_MS = 500;
 const DOUBLE_CLICK_RADIUS = 10; // pixels
 const DOUBLE_TAP_RADIUS = 25;
+const SCROLL_TOLERANCE = 2; // Firefox adjusts scrollY by a pixel just after a scroll
 const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 /** Cuts a line, or restores it if it is broken. */
@@ -80,7 +81,8 @@ export class Gestures {
     if (event.type === "pointerdown") {
       const first = this.nodeClick;
       this.isPressIgnored =
-        first?.scrollY === scrollY &&
+        first !== null &&
+        Math.abs(scrollY - first.scrollY) <= SCROLL_TOLERANCE &&
         nodeOf(event) !== first.id &&
         event.timeStamp - first.timeStamp <= DOUBLE_CLICK_MS &&
         distance(first, event) <= (event.pointerType === "mouse" ? DOUBLE_CLICK_RADIUS : DOUBLE_TAP_RADIUS);
