@@ -158,7 +158,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(missing_packages)
     config.pluginmanager.register(stderr_report)
     limit = 3 * driver.LIMIT_SECONDS  # by default, the same as faulthandler_timeout
-    if limit < float(config.getini("faulthandler_timeout")) and not is_search(config):
+    has_faulthandler = config.pluginmanager.has_plugin("faulthandler")
+    is_covered = has_faulthandler and 0 < float(config.getini("faulthandler_timeout")) <= limit
+    if not is_covered and not is_search(config):
         config.pluginmanager.register(TimeLimit(limit, is_exempt=is_long))
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())

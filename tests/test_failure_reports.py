@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -107,11 +108,76 @@ def test_long(): time.sleep(1.5)
 """
 
 
-def test_patience_bounds_every_quick_test(project: Path) -> None:
+@pytest.mark.parametrize("option", ["-n2", "-pno:faulthandler", "-ofaulthandler_timeout=0"])
+def test_patience_bounds_every_quick_test(project: Path, option: str) -> None:
     (project / "tests/test_mine.py").write_text(HANGING_TESTS)
-    _, printed = run_pytest(project, "tests/test_mine.py", "-n2", DAADKVS_PATIENCE="0.4")
-    assert "1 failed, 1 passed, 1 error" in printed and "test_long" not in printed, printed
+    _, printed = run_pytest(project, "tests/test_mine.py", option, DAADKVS_PATIENCE="0.4")
+    assert "1 failed, 1 passed" in printed and "1 error" in printed and "test_long" not in printed, printed
     assert "os.read(" in printed and "DAADKVS_PATIENCE" in printed
+
+
+EXPIRE_SOON = """
+import signal
+def expire_soon(): signal.setitimer(signal.ITIMER_REAL, 0.05)
+"""
+"""The tests below bring the limit forward, so that it expires where they hang, however busy the machine is."""
+
+LOOP_WITHOUT_LINE_NUMBER = """
+import itertools
+
+def test_loop():
+    expire_soon()
+    for number in itertools.repeat(0):
+        if number:
+            number = 0
+"""
+"""Python 3.11 handles signals only at this loop's last jump, which has no line number."""
+
+HANGING_PROPERTY = """
+from hypothesis import given, strategies
+
+@given(strategies.integers())
+def test_property(number):
+    print("attempt", "begins")
+    expire_soon()
+    while True: pass
+"""
+
+HANGING_TEARDOWN = """
+import pytest
+
+@pytest.fixture
+def endless():
+    yield
+    expire_soon()
+    while True: pass
+
+@pytest.fixture
+def outer():
+    yield
+    print("cleaned", "up")
+
+def test_first(outer, endless): ...
+def test_second(outer): ...
+"""
+
+
+@pytest.mark.parametrize(
+    ("tests", "summary", "once"),
+    [
+        (LOOP_WITHOUT_LINE_NUMBER, "1 failed", "FAILED tests/test_mine.py::test_loop"),
+        (HANGING_PROPERTY, "1 failed", "attempt begins"),
+        (HANGING_TEARDOWN, "2 passed, 1 error", "cleaned up"),
+    ],
+    ids=["no line number", "Hypothesis", "teardown"],
+)
+def test_time_limit_is_an_ordinary_failure(project: Path, tests: str, summary: str, once: str) -> None:
+    if "hypothesis" in tests:
+        pytest.importorskip("hypothesis")
+    (project / "tests/test_mine.py").write_text(EXPIRE_SOON + tests)
+    status, printed = run_pytest(project, "tests/test_mine.py", DAADKVS_PATIENCE="100")
+    assert status == 1 and summary in printed and "still running after" in printed, printed
+    assert printed.count(once) == 1 and re.search(r"test_mine.py:[1-9]", printed), printed
 
 
 # -- the stderr of a failing test --------------------------------------------------------------------------

@@ -3,9 +3,18 @@
 from __future__ import annotations
 
 import signal
+import sys
 from collections.abc import Callable, Generator
+from types import FrameType
 
 import pytest
+
+
+class TimeLimitExceeded(pytest.fail.Exception.__base__):
+    """A failure that Hypothesis doesn't catch, as it does `pytest.fail`, to run the test again.
+
+    Its base is the BaseException of pytest's outcomes. After any other, pytest would skip the teardown of fixtures.
+    """
 
 
 class TimeLimit:
@@ -17,7 +26,7 @@ class TimeLimit:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Function) -> Generator[None, object, object]:
         if not self._is_exempt(item):
-            signal.signal(signal.SIGALRM, self._fail)
+            signal.signal(signal.SIGALRM, self._expire)
             signal.setitimer(signal.ITIMER_REAL, self._seconds, self._seconds)  # repeated, since clean-up may hang too
         try:
             return (yield)
@@ -29,6 +38,17 @@ class TimeLimit:
     def pytest_enter_pdb(self) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
+    def _expire(self, _: int, frame: FrameType) -> None:
+        """Fail now, or at the next line if the signal has hit a jump without a line number, which pytest can't report.
+
+        A later signal wouldn't do, because that jump may be the only place where a loop handles signals.
+        """
+        __tracebackhide__ = True
+        if frame.f_lineno is not None:
+            self._fail()
+        frame.f_trace = self._fail
+        sys.settrace(lambda *_: None)  # enables f_trace until that raises
+
     def _fail(self, *_: object) -> None:
         __tracebackhide__ = True
-        pytest.fail(f"still running after {self._seconds:g} s; DAADKVS_PATIENCE sets this limit")
+        raise TimeLimitExceeded(f"still running after {self._seconds:g} s; DAADKVS_PATIENCE sets this limit")
