@@ -147,8 +147,10 @@ class WaitIndicator:
             thread.join()
 
     def hide(self) -> None:
-        """Erase the line. It is redrawn if the command keeps waiting."""
+        """Erase the line. If the command keeps waiting, it returns after a delay, in which the caller can write."""
         with self._condition:
+            if self._since is not None:
+                self._since = time.monotonic()
             if self._shown or self.echoed:
                 self._shown, self.echoed = "", False
                 self._write(ERASE_LINE if self._supports_ansi else "\n")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import queue
 import signal
 import subprocess
 import sys
@@ -18,7 +19,7 @@ from support.terminal import (
 )
 
 from console import progress
-from tools.dev.driver import command, run
+from tools.dev.driver import LIMIT_SECONDS, command, run
 
 BAR_TEXT = "left"
 
@@ -245,6 +246,23 @@ def test_indicator_names_process(tmp_path: Path) -> None:
         os.kill(pid, signal.SIGCONT)
         assert not any("waiting for" in line for line in terminal.lines)
     assert (tmp_path / "out").read_bytes() == b"k:v\n" * 2
+
+
+@pytest.mark.long
+def test_indicator_leaves_time_to_write() -> None:
+    """It is hidden shortly before its next refresh, which must not land between the erasure and the text."""
+    written: queue.Queue[tuple[str, float]] = queue.Queue()
+    indicator = progress.WaitIndicator(True, lambda text: written.put((text, time.monotonic())), lambda: 80, str)
+    indicator.begin()
+    try:
+        written.get(timeout=LIMIT_SECONDS)
+        time.sleep(0.6 * progress.WAIT_REFRESH_SECONDS)
+        hidden = time.monotonic()
+        indicator.hide()
+        _, (text, redrawn) = (written.get(timeout=LIMIT_SECONDS) for _ in range(2))
+    finally:
+        indicator.stop()
+    assert text.startswith("waiting") and redrawn >= hidden + progress.WAIT_DELAY_SECONDS
 
 
 @pytest.mark.long
