@@ -60,6 +60,11 @@ def printed(terminal: Terminal) -> list[str]:
     return [line for line in terminal.lines[first + 1 : -1] if line.strip("^C") and "Esc pauses" not in line]
 
 
+def wakeups(terminal: Terminal) -> int:
+    status = Path(f"/proc/{terminal.process.pid}/status").read_text()
+    return int(status.partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+
+
 def indicator_thread(terminal: Terminal) -> int:
     (thread,) = {int(Path(path).name) for path in threads(terminal.process.pid)} - {terminal.process.pid}
     return thread
@@ -109,7 +114,9 @@ def test_signals_to_another_thread_wake_the_wait(tmp_path: Path, grace_ends: boo
         freeze(terminal, "server 0")
         start_script(terminal, tmp_path, "get 5 k")
         interrupt(terminal, indicator_thread(terminal))
-        if not grace_ends:
+        if not grace_ends:  # Python merges signals until it has run the handler, as it has once the master polls
+            before = wakeups(terminal)
+            wait_until(lambda: wakeups(terminal) > before + 10, "the master to poll")
             interrupt(terminal, indicator_thread(terminal))
         assert printed(terminal) == GAVE_UP
 
