@@ -28,10 +28,11 @@ def data_of(page: Path) -> str:
 
 
 def use(page: Any, control: str) -> None:
-    """Click a control in the report's menu."""
+    """Click a control in the report's menu, and wait until the page has adapted."""
     page.evaluate("document.getElementById('menu').open = true")
     page.click(control)
     page.evaluate("document.getElementById('menu').open = false")
+    wait_for_frame(page)
 
 
 def wait_for_frame(page: Any) -> None:
