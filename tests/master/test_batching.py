@@ -80,20 +80,24 @@ def test_clients_interleave_in_script_order() -> None:
 def test_get_never_sees_later_put() -> None:
     """Client 11 reads a key on server 0, and then client 12 writes it on server 1, many times in each batch.
 
-    Server 1 may finish before server 0 starts, and gossips every 2 ms.
+    Server 1 may finish before server 0 starts, and gossips every 2 ms. On a fast machine, a round of the script can
+    pass without an exchange, so rounds follow until the reader has seen a put of the current one.
     """
-    lines = ["joinServer 0", "joinServer 1", "joinClient 11 0", "joinClient 12 1", "put 12 key 0"]
-    for number in range(1, 6000):
-        lines += ["get 11 key"] + [f"get 11 other{number % 50}"] * (number % 3) + [f"put 12 key {number}"]
-    printed = run("\n".join(lines), "--gossip-interval", "0.002").stdout.split()
-    seen = [line.partition(b":")[2] for line in printed if line.startswith(b"key:")]
-    assert len(seen) == 5999
-    newest = 0
-    for number, value in enumerate(seen, 1):
-        if value != b"ERR_KEY":
-            assert newest <= int(value) < number
-            newest = int(value)
-    assert newest > 0, "gossip never ran in between"
+    with MasterProcess("--gossip-interval", "0.002") as master:
+        master.do("joinServer 0\njoinServer 1\njoinClient 11 0\njoinClient 12 1")
+        newest, size = 0, 6000
+        for first in range(1, 50 * size, size):
+            numbers, lines = range(first, first + size), []
+            for number in numbers:
+                lines += ["get 11 key"] + [f"get 11 other{number % 50}"] * (number % 3) + [f"put 12 key {number}"]
+            seen = [line.partition(":")[2] for line in master.do("\n".join(lines)).lines if line.startswith("key:")]
+            for number, value in zip(numbers, seen, strict=True):
+                if value != "ERR_KEY":
+                    assert newest <= int(value) < number
+                    newest = int(value)
+            if newest >= first:
+                break
+        assert newest >= first, "gossip never ran in between"
 
 
 @pytest.mark.long
