@@ -6,8 +6,8 @@ and traces in which clients reject answers. 06606c9 is an earlier commit with it
 the last whose traces name the calls `execute` and `execute_group`. 81a2d4f is release 0.7.0, of which only the trace
 is new: it is of story.txt after 200 empty lines, so that it has batches too. 61aff39, 4ecf4a6, 907cc4b, a16fa04,
 f0a76f8, 186e987, e0933de, 92a6198, 24b7f35, a4bb5c9, 3f4a515, f3a03e9, 447fc27, 7ac919c, 59be8ee, 1cad9ad, cbe77ba,
-a675c28, 2da0232, 5ec1fe7, 87df6d8 and c56e7b4 are releases 0.7.1 to 0.7.22, with the trace of story.txt itself, which
-has none. The tests work on copies.
+a675c28, 2da0232, 5ec1fe7, 87df6d8, c56e7b4 and ab46739 are releases 0.7.1 to 0.7.23, with the trace of story.txt
+itself, which has none. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -164,6 +164,7 @@ def assert_shows_the_story(picture: Path) -> None:
         "5ec1fe7",
         "87df6d8",
         "c56e7b4",
+        "ab46739",
     ],
 )
 def test_trace_with_calls_named_after_commands(commit: str, tmp_path: Path) -> None:
