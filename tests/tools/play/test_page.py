@@ -166,9 +166,11 @@ def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> 
     assert page.evaluate("stores.scrollWidth <= stores.clientWidth")
     page.select_option("#speed", "0.25")
     page.emulate_media(reduced_motion="no-preference")
+    page.clock.install(time=0)
+    page.clock.pause_at(30)
     play.do("get 10 k")
     page.locator(".message").wait_for()
-    page.click("#pause")
+    page.clock.run_for(100)  # the get has just left its client
     assert page.evaluate(OVERLAPS) == []
 
 

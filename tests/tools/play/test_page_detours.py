@@ -45,6 +45,7 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         page.click(f"#lines button:has-text('{selected}')")
         enter(page, "printstore")
         expect(page, "#refusal", "usage")
+        shown(page)
         assert play.lines() == lines and "After line" in page.inner_text("#notice")
         page.fill("#command", "")
         paste(page, "#command", "\n".join(pasted))

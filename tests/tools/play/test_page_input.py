@@ -27,7 +27,7 @@ def test_pasted_comment_leaves_the_question_with_its_commands(page: Any, play: P
     press(page, "PageDown", "Run")
     topic, question = texts(page, "#topic, #sentence")
     paste(page, "#command", "put 10 tea green\n# copy it\nstabilize\n")
-    expect(page, "#lines", "stabilize")
+    expect(page, "#lines", "put 10 tea green")
     shown(page, len(play.until_done()))
     assert page.inner_text("#topic").startswith(topic)
     assert texts(page, "#sentence, #go-on") == [f"{question} copy it", "Run"]

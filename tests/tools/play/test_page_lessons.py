@@ -102,6 +102,7 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
     press(page, "PageUp", "Run")
     assert texts(page, ".server .value") == ["mellon"] * 2
     press(page, "PageUp", "Next")
+    expect(page, ".server .value", "swordfish")  # the caption goes back at once, and the picture after the replay
     assert texts(page, ".server .value") == ["mellon", "swordfish"]
     press(page, "PageDown", "Run")
     assert texts(page, "#facts code")[:2] == ["createConnection 0 1", "stabilize"]

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from support.play_page import centre, enter, expect, middle, run_step, shown, texts, visited
-from support.playing import PlayProcess, played
+from support.playing import INITIAL_LINES, PlayProcess, played
 
 from tools.dev.driver import wait_until
 from tools.play.lessons import LET_GOSSIP
@@ -148,6 +148,7 @@ def test_timer_counts_down(tmp_path: Path, chromium: Any) -> None:
     with played(tmp_path, "--gossip-interval=600") as play:
         play.until_done()
         with visited(chromium, play.address) as page:
+            shown(page, INITIAL_LINES)  # timers that started before the page had loaded are not drawn
             expect(page, "#legend", "gossip timer")
             play.do("put 11 k red")
             page.wait_for_function(f"() => {{ const left = {TIMERS}[3]; return left > 0.5 && left < 0.999 }}")
