@@ -1,9 +1,11 @@
 """Describes how a graded program ended, and finds the lines of its stderr that explain a failure.
 
-A program has *crashed* if a signal killed it, or if it exited with a nonzero status and either shows an uncaught
-exception on stderr or printed nothing. The status alone isn't enough: Daadkvs itself exits with 1 after an error in a
-script, and some programs return arbitrary numbers. An end-of-input exception is not a crash, because the program has
-read the whole script by then.
+A program has *crashed* if a signal or a limit ended it, or if its exit status is nonzero and answers are missing. The
+status alone isn't enough: Daadkvs itself exits with 1 after an error in a script, and many programs end with an
+exception at the end of their input.
+
+Stderr never decides a mark, because all processes of a program share it, and a logged exception looks like a fatal one.
+It is only quoted, as a hint:
 
 | language | message | location |
 |---|---|---|
@@ -83,6 +85,11 @@ _MAX_SCANNED_BYTES = 256 << 10
 """How much of the start of a long stderr is searched for the first error."""
 
 
+def has_crashed(result: RunResult, answers_missing: bool) -> bool:
+    """Check whether a program has crashed. *answers_missing* means that its output ends too early."""
+    return result.ending != "ended" or result.status < 0 or (result.status > 0 and answers_missing)
+
+
 def crash_of(case: Case, result: RunResult) -> str:
     """Describe a program's crash in one sentence, or return "" if it didn't crash."""
     if result.ending != "ended" or result.status == 0:
@@ -96,6 +103,24 @@ def crash_of(case: Case, result: RunResult) -> str:
     if not result.stdout and not case.settings.errors:
         return f"It exited with status {result.status} without printing anything."
     return ""
+
+
+def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
+    """Describe anything unusual about the end of a run."""
+    notes = []
+    if result.ending == "time":
+        notes.append(f"It timed out after {result.charged_seconds:.0f} s and was killed.")
+        if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
+            notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
+    elif result.ending == "failed":
+        notes.append(f"It could not be started: {printable(result.error, _MAX_SCANNED_LENGTH)}.")
+    elif result.ending in _ENDINGS:
+        notes.append(_ENDINGS[result.ending])
+    elif result.status < 0:
+        notes.append(_signal_note(-result.status))
+    elif has_crashed(result, answers_missing):
+        notes.append(f"It exited with status {result.status} before it had printed every answer.")
+    return [*notes, leftover_note(result.left)] if result.left else notes
 
 
 def _signal_note(number: int) -> str:
@@ -141,7 +166,7 @@ def notes_of_stderr(result: RunResult) -> list[str]:
 def environment_cause(result: RunResult) -> str:
     """Return the note about a failure that the grading machine may have caused, or ""."""
     if result.ending in ("failed", "lost"):
-        return notes_of_ending(result, "")[0]
+        return describe_ending(result, answers_missing=True)[0]
     return " ".join(note for note in notes_of_stderr(result) if _ENVIRONMENT.search(note) or note == result.hint)
 
 

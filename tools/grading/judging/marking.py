@@ -12,11 +12,11 @@ from typing import NamedTuple
 from formats.text import printable, to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
+from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import Matched, divide, lines_lost, match, spans_as_printed
 from tools.grading.judging.output import ParsedOutput, with_keys
-from tools.grading.judging.patterns import as_setting, candidate_patterns
+from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
 from tools.grading.judging.readings import check_output
 from tools.grading.judging.verdict import check_run
 from tools.grading.running.sandbox import RunResult
@@ -60,7 +60,7 @@ class Mark(NamedTuple):
     """The result of one run."""
 
     correct: bool
-    """Whether the program printed every answer and nothing else, and exited cleanly."""
+    """Whether the program printed every answer and nothing else, and did not crash."""
     gained: int
     """The number of correct lines minus the number of extra ones."""
     total: int
@@ -97,7 +97,7 @@ def mark(case: Case, run: RunResult) -> Mark:
     if result.correct:
         return result
     result = result._replace(environment_cause=environment_cause(run), starved=run.starved)
-    if not run.stdout and crash_of(case, run):
+    if not run.stdout and run.ending == "ended" and run.status:
         result = result._replace(startup_error=" ".join(notes_of_stderr(run)))
     if result.sole_fault:
         note = "All answers are correct. The test earns no points only because of the following."
@@ -136,11 +136,15 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
 
 def compare_output(case: Case, run: RunResult) -> Mark:
     """Mark a run line by line against the nearest correct output."""
-    crash = crash_of(case, run)
-    finished = run.ending == "ended" and not crash and (bool(run.stdout.strip()) or not case.awaited)
     output = ParsedOutput(case, run.stdout)
     free = case.settings.order == "free"
-    matched, nearest, gained, total = _align(case, output, finished)
+    finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
+    scored = _align(case, output, finished)
+    ends_early = _ends_early(case, output, scored)
+    if finished and has_crashed(run, ends_early):
+        finished = False
+        scored = _align(case, output, finished)
+    matched, nearest, gained, total = scored
     interrupted = _interrupted_answer(case, run, matched)
     differences = []
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
@@ -154,7 +158,7 @@ def compare_output(case: Case, run: RunResult) -> Mark:
             shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
             omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
             differences.append(Difference(question.line, to_text(question.text), *shown, *omitted))
-    notes = notes_of_ending(run, crash, answers_missing=bool(differences))
+    notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
@@ -162,8 +166,6 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     wrong_lines = {difference.line for difference in differences}
     complete = ParsedOutput(case, run.stdout, cut_off=True) if run.cut_off else output
     notes += _diagnose(case, complete, matched.extra, wrong_lines)
-    if not crash and run.ending == "ended" and run.status and any(wrong.got == NOTHING for wrong in differences):
-        notes.append(f"It exited with status {run.status}.")
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
     if case.questions and case.settings.credit == "script" and not (differences or matched.extra):
@@ -196,6 +198,15 @@ def _align(case: Case, output: ParsedOutput, finished: bool) -> _Scored:
         return best
     printed = score(divide(case.questions, output.answers, case.allowed, spans, finished))
     return printed if (printed.gained, printed.total) == (best.gained, best.total) else best
+
+
+def _ends_early(case: Case, output: ParsedOutput, scored: _Scored) -> bool:
+    """Check whether lines are missing at the end of an output, rather than wrong or in another format."""
+    for got, correct in zip(reversed(scored.matched.answers), reversed(scored.nearest), strict=True):
+        if got or correct:
+            rest = output.raw[output.positions[-1] + 1 :] if output.positions else output.raw
+            return len(got or ()) < len(correct) and not resemble_answers(case, rest)
+    return False
 
 
 def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | None:
@@ -273,7 +284,7 @@ def _score(got: Sequence[bytes] | None, correct: AnswerLines, free: bool) -> int
 
 
 def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool) -> Iterator[str]:
-    """Explain why an answer is wrong. *finished* means that the program exited cleanly."""
+    """Explain why an answer is wrong. *finished* means that the program did not crash."""
     if got is None and not correct:
         yield "The store is empty here, but no later output shows that the program got this far."
     elif got and sorted(got) == sorted(correct.values()):

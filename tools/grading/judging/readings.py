@@ -285,7 +285,9 @@ class _OutputReader:
                     wrong.discard(key)
             if b"" in wrong:  # a bare value that could belong to several keys
                 yield _Option(reading, end, False, 0, reading.unanswered)
-            elif (wrong if is_store else not answer) and self._is_cut_off_at(end):
+            elif self._is_cut_off_at(end) and (
+                wrong - self._answer(line, reading.position, end).keys() if is_store else not answer
+            ):
                 yield _Option(reading, end, False, 0, reading.unanswered or line)
             else:
                 yield _Option(reading, end, True, len(wrong), reading.unanswered)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import crash_of, notes_of_ending, notes_of_stderr
+from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
@@ -28,25 +28,26 @@ class RunVerdict(NamedTuple):
 
 def check_run(case: Case, run: RunResult) -> RunVerdict:
     """Check a run. Output that a crash or a kill cut off is not held against the program."""
-    crash = crash_of(case, run)
-    if crash or run.ending != "ended":
-        return _check_stopped_run(case, run, crash)
+    if has_crashed(run, answers_missing=False):
+        return _report_crash(case, run, check_output(case, ParsedOutput(case, run.stdout, cut_off=True)))
     output = ParsedOutput(case, run.stdout)
     verdict = check_output(case, output)
-    if run.status and verdict.unanswered and not output.noise:
-        return _check_stopped_run(case, run, f"It exited with status {run.status}.")
+    if run.status and not verdict.answers_correct and not resemble_answers(case, output.noise):
+        partial = check_output(case, ParsedOutput(case, run.stdout, cut_off=True))
+        if has_crashed(run, answers_missing=bool(partial.unanswered)):
+            return _report_crash(case, run, partial)
     violations = [
         violation._replace(message=" ".join([violation.message, *_stderr_notes(case, run)]))
         if violation.kind is Kind.FORMAT
         else violation
         for violation in verdict.violations
     ]
-    return RunVerdict(violations, verdict.answers, notes_of_ending(run, ""), verdict.answers_correct)
+    return RunVerdict(violations, verdict.answers, describe_ending(run, answers_missing=False), verdict.answers_correct)
 
 
-def _check_stopped_run(case: Case, run: RunResult, crash: str) -> RunVerdict:
-    verdict = check_output(case, ParsedOutput(case, run.stdout, cut_off=True))
-    notes = notes_of_ending(run, crash, answers_missing=bool(verdict.unanswered))
+def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:
+    """Report a crash or a hang, and the violations in the output up to there."""
+    notes = describe_ending(run, answers_missing=bool(verdict.unanswered))
     if run.ending == "time":
         notes.insert(1, _progress(case, verdict))
     message = " ".join(notes + _stderr_notes(case, run))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.grading.judging.crashes import ended_with_input, failure_lines, notes_of_stderr
+from tools.grading.judging.crashes import failure_lines, notes_of_stderr
 from tools.grading.running.sandbox import RunResult
 
 JAVA = """\
@@ -119,56 +119,3 @@ def test_last_traceback_and_own_frame(tmp_path: Path) -> None:
     message, place = failure_lines(stderr)
     assert message.startswith("json.decoder.JSONDecodeError: Expecting")
     assert place == 'File "master.py", line 5'
-
-
-def is_excused(stderr: bytes, head: bytes = b"") -> bool:
-    return ended_with_input(RunResult(b"", stderr, "ended", 1, stderr_head=head))
-
-
-def test_end_of_input(tmp_path: Path) -> None:
-    assert is_excused(python(tmp_path, "while True: input()"))
-    assert is_excused(b'Exception in thread "main" java.util.NoSuchElementException: No line found\n\tat A.b(A:1)')
-    assert not is_excused(python(tmp_path, "raise EOFError"))
-    assert not is_excused(python(tmp_path, "try: input()\nexcept EOFError: {}['a']"))
-
-
-def test_end_of_input_among_other_tracebacks(tmp_path: Path) -> None:
-    end, bug = python(tmp_path, "input()"), python(tmp_path, "{}['a']")
-    server_end, server_bug = (trace.replace(b"master.py", b"server.py") for trace in (end, bug))
-    assert is_excused(server_bug + end + server_bug)
-    assert is_excused(server_bug, head=end)
-    assert is_excused(end.replace(b"\n", b"\nError: no peer\n"))
-    assert not is_excused(server_end + bug)
-    assert not is_excused(bug + b"EOFError: EOF when reading a line\n")
-    in_thread = "import threading\nreader = threading.Thread(target=lambda: input())\nreader.start()\nreader.join()"
-    logged = "import traceback\ndef read():\n try: input()\n except EOFError: traceback.print_exc()\nread()"
-    for program in (in_thread, logged):
-        assert not is_excused(python(tmp_path, program) + bug)
-
-
-def test_first_exception_of_an_unknown_main_class() -> None:
-    end = b'Exception in thread "main" java.util.NoSuchElementException\n\tat java.util.Scanner.throwFor()\n'
-    assert is_excused(JAVA.replace('"main"', '"gossip"').encode() + end + JAVA.encode())
-    assert not is_excused(JAVA.encode() + end)
-    assert not is_excused(end.replace(b"NoSuchElement", b"InputMismatch"))
-
-
-@pytest.mark.parametrize(
-    ("exception", "frame", "is_free"),
-    [
-        ("NoSuchElementException", "Scanner.throwFor", True),
-        ("NoSuchElementException: No line found", "Scanner.nextLine", True),
-        ("InputMismatchException", "Scanner.throwFor", False),
-        ("NoSuchElementException", "ArrayList$Itr.next", False),
-    ],
-)
-def test_log_lines_within_a_java_trace(exception: str, frame: str, is_free: bool) -> None:
-    writes = [
-        'Exception in thread "main" ',
-        f"java.util.{exception}\n",
-        f"\tat java.base/java.util.{frame}(A.java:1)\n",
-    ]
-    writes.append("\tat Master.main(Master.java:7)\n")
-    for place in range(len(writes) + 1):
-        stderr = "".join([*writes[:place], "server 1: gossip round\n" * 100, *writes[place:]])
-        assert is_excused(stderr.encode()) == is_free, place

@@ -168,43 +168,31 @@ def test_answers_before_a_timeout_count() -> None:
 # -- programs that crash ------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+@pytest.mark.parametrize("stderr", [b"", TRACEBACK, b"panic: EOF\n", b"panic: server 1 is slow, retrying\n"])
+def test_stderr_never_decides(check: str, stderr: bytes) -> None:
+    def passes(output: bytes, script: bytes, status: int) -> bool:
+        return crashed(output, script, status, stderr, check=check).correct
+
+    assert [passes(CORRECT, SCRIPT, status) for status in (0, 1, -11)] == [True, True, False]
+    assert [passes(b"", QUIET, status) for status in (0, 1, -11)] == [True, True, False]
+    assert passes(CORRECT.rstrip(), SCRIPT, 1)
+
+
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
 @pytest.mark.parametrize(
-    ("status", "stderr"),
-    [
-        (1, TRACEBACK),
-        (1, b'  File "master.py", line 1\n    if\n      ^\nSyntaxError: invalid syntax\n'),
-        (1, b'Exception in thread "main" java.lang.NullPointerException\n\tat Master.main(Master.java:5)\n'),
-        (2, b"panic: assignment to entry in nil map\n\ngoroutine 1 [running]:\n"),
-        (-11, b""),
-        (1, b"Error: Unable to access jarfile kvs.jar\n"),
-    ],
-    ids=["python", "syntax", "java", "go", "signal", "no-jar"],
+    ("end", "is_crash"),
+    [(b"", True), (b"a:red\n", True), (b"a:red\nbye\n", True), (b"a:red\nb:red\n", False), (b"a = red\n", False)],
 )
-def test_crash_without_questions_scores_zero(status: int, stderr: bytes) -> None:
-    result = crashed(b"", QUIET, status, stderr)
-    assert (result.correct, result.share) == (False, 0)
-
-
-def test_exit_status_alone_is_not_a_crash() -> None:
-    """Daadkvs itself exits with status 1 after an error in a script."""
-    assert crashed(CORRECT, SCRIPT, 1, b"error: line 3: some error\n").correct
-    assert crashed(b"", QUIET, 1, b"error: line 3: some error\n", errors=True).correct
-    assert crashed(b"", QUIET, 0, TRACEBACK).correct  # the exception was caught
-
-
-def test_exit_status_is_noted_for_missing_answers() -> None:
-    result = crashed(b"a:red\nb:big\n", SCRIPT, 3, b"a key needs a value\n")
-    assert result.notes == ("It exited with status 3.", "End of stderr: a key needs a value")
-    assert "It exited with status 3." not in crashed(CORRECT.replace(b"red", b"blue"), SCRIPT, 3, b"").notes
+def test_error_status_is_a_crash_if_answers_are_missing(check: str, end: bytes, is_crash: bool) -> None:
+    notes = " ".join(crashed(CORRECT + end, SCRIPT + b"\nprintStore 0", 3, check=check).notes)
+    assert ("It exited with status 3" in notes) == is_crash
+    assert notes.endswith("End of stderr: KeyError: 'a'; File \"master.py\", line 1")
 
 
 def test_answers_before_a_crash_count() -> None:
-    result = crashed(CORRECT, SCRIPT)
+    result = crashed(CORRECT, SCRIPT, -11)
     assert (result.correct, result.gained, result.total) == (False, 6, 6)
-    assert result.notes == (
-        "It crashed with exit status 1.",
-        "End of stderr: KeyError: 'a'; File \"master.py\", line 1",
-    )
     assert crashed(b"a:red\nb:big\n", SCRIPT).gained == 2
 
 
@@ -212,7 +200,10 @@ def test_empty_store_after_a_crash() -> None:
     script = b"joinServer 0\njoinClient 5 0\nprintStore 0\nput 5 a x\nget 5 a\njoinServer 1\nprintStore 2"
     script = script.replace(b"joinServer 1", b"breakConnection 5 0\njoinServer 2")
     assert marked(b"a:x\n", script=script) == Mark(True, 3, 3)
-    assert (marked(b"a:x\n", "time", script).gained, crashed(b"a:x\n", script).gained) == (2, 2)
+    assert (marked(b"a:x\n", "time", script).gained, crashed(b"a:x\n", script, -9).gained) == (2, 2)
+    assert crashed(b"a:x\n", script).gained == 3
+    longer = script.replace(b"get 5 a", b"get 5 a\nget 5 a")
+    assert [crashed(b"a:x\n", longer, status, b"").gained for status in (0, 1)] == [3, 2]
     result = crashed(b"", script)
     assert (result.gained, wrong_lines(result)) == (0, [3, 5, 8])
 
