@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import re
 import signal
-from pathlib import PurePath
 
 from formats.text import printable
 from tools.grading.judging.case import Case
@@ -51,16 +50,6 @@ _UNCAUGHT = re.compile(
 _END_OF_INPUT = re.compile(
     r"EOFError: EOF when reading a line|Exception .*\.NoSuchElementException: No line found|panic: EOF"
 )
-
-_TRACE_START = re.compile(rf'(?={re.escape(_TRACEBACK)}|Exception in thread "|^panic: |^fatal error: )', re.MULTILINE)
-_JAVA_MAIN_THREAD = 'Exception in thread "main"'
-_JAVA_MAIN_CLASS = re.compile(r"^\tat (?:\S*[./])?(\w+)\.main\(", re.MULTILINE)
-_SCANNER_FRAME = re.compile(r"\S*java\.util\.Scanner\.")
-_GO_PANIC = ("panic: ", "fatal error: ")
-_GO_MAIN_FRAME = re.compile(r"^(?:created by )?main\..*\n\t(.*\.go):\d+", re.MULTILINE)
-_PYTHON_FRAME = re.compile(r'^  File "(?!<frozen |.*/runpy\.py")([^"\n]*)", line \d+, in (.*)', re.MULTILINE)
-_PYTHON_ERROR = re.compile(r"^(?:[\w.]+Error|[\w.]*Exception)\b.*", re.MULTILINE)
-_PYTHON_CHAIN = re.compile(r"^(During handling of the|The) above exception", re.MULTILINE)
 
 _ENVIRONMENT = re.compile(
     r"No module named|Cannot find (module|package)|UnsupportedClassVersionError|Could not find or load main class|"
@@ -229,60 +218,5 @@ def shows_failure(stderr: bytes) -> bool:
 
 
 def ended_with_input(result: RunResult) -> bool:
-    """Check whether the master's uncaught exception only reports the end of the input.
-
-    Its stack trace can't always be identified, so the error that `failure_lines` picks is accepted too.
-    """
-    if any(map(_END_OF_INPUT.match, failure_lines(result.stderr)[:1])):
-        return True
-    return any(map(_is_end_of_input, _master_traces(result)))
-
-
-def _master_traces(result: RunResult) -> list[str]:
-    """Return the stack traces that may have ended the master, which shares stderr with its servers.
-
-    They start in the file or class named "master", or else in the last one that the command names. Python prints caught
-    exceptions like uncaught ones, so any such traceback will do. In Java and Go, it is the first. Go's first
-    panic is always included, because a binary need not be named after its source.
-    """
-    by_entry_point: dict[str, list[str]] = {}
-    traces = _TRACE_START.split(result.full_stderr.decode("utf-8", "replace"))
-    for trace in traces:
-        for name in _entry_points(trace):
-            by_entry_point.setdefault(name, []).append(trace)
-    first = [trace for trace in traces if trace.startswith((_JAVA_MAIN_THREAD, *_GO_PANIC))][:1]
-    for name in ("master", "Master", *reversed(result.command_names)):
-        if own := by_entry_point.get(name):
-            if own[0].startswith(_GO_PANIC):
-                return own[:1] + first
-            return own if own[0].startswith(_TRACEBACK) else own[:1]
-    return first
-
-
-def _entry_points(trace: str) -> list[str]:
-    """Name the main program that a stack trace starts in: a Java class, a Python module, or a Go file and folder."""
-    if trace.startswith(_JAVA_MAIN_THREAD) and (main := _JAVA_MAIN_CLASS.search(trace)):
-        return [main[1]]
-    if trace.startswith(_TRACEBACK) and (frame := _PYTHON_FRAME.search(trace)) and frame[2] == "<module>":
-        file = PurePath(frame[1])
-        return [file.parent.stem if file.stem == "__main__" else file.stem]
-    if trace.startswith(_GO_PANIC) and (paths := _GO_MAIN_FRAME.findall(trace)):
-        file = PurePath(paths[-1])
-        return [file.stem, file.parent.name]
-    return []
-
-
-def _is_end_of_input(trace: str) -> bool:
-    """Check a stack trace, which is followed by whatever was printed before the next one."""
-    if not trace.startswith(_TRACEBACK):
-        return bool(_END_OF_INPUT.match(trace)) or _is_scanner_at_end(trace)
-    error = _PYTHON_ERROR.search(trace)
-    return bool(error and _END_OF_INPUT.match(error[0])) and not _PYTHON_CHAIN.search(trace)
-
-
-def _is_scanner_at_end(trace: str) -> bool:
-    """Java writes the thread, the exception and each frame separately, so a server's log may come between them."""
-    head, _, frames = trace.partition("\tat ")
-    return (
-        head.startswith(_JAVA_MAIN_THREAD) and "NoSuchElementException" in head and bool(_SCANNER_FRAME.match(frames))
-    )
+    """Check whether the last error only reports the end of the input."""
+    return any(map(_END_OF_INPUT.match, failure_lines(result.stderr)[:1]))
