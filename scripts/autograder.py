@@ -4,7 +4,7 @@
     scripts/autograder.py tests/ -o autograder.zip
 
 The allowed outputs are computed now, so on Gradescope the zip file needs only Python 3.11, which its setup.sh installs
-if necessary. docs/grading.md describes how to use it.
+if necessary. docs/gradescope.md describes how to use it.
 """
 
 from __future__ import annotations
@@ -27,13 +27,16 @@ from formats.output_paths import OutputError, check_outputs
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
 from scripts.stopping import deferred_signals
-from tools.grading.gradescope.pack import fit_timeouts, longest_time, pack, time_for_tests, total_pauses
-from tools.grading.judging.suite import SuiteError, read_suite
+from tools.grading.gradescope.pack import deadline, is_unchanged, pack
+from tools.grading.gradescope.schedule import longest_run, longest_time
+from tools.grading.judging.suite import Suite, SuiteError, read_suite
 from tools.grading.results.explain import explain
 from tools.grading.results.scoring import total_points
 from tools.grading.running.sandbox import Limits
 
 MIB = 1 << 20
+
+_OUTPUT = Path("autograder.zip")
 
 _CONTAINER_MIB = 768
 """The memory of Gradescope's default container."""
@@ -43,32 +46,23 @@ _GRADER_MIB = 96
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Return the exit status: 0, or 2 if not all tests could be packed."""
+    """Return the exit status: 0, or 2 if nothing was written."""
     parser = _parser(program)
     options = parser.parse_args(argv)
+    output = options.output or _OUTPUT
     try:
         suite = read_suite(options.tests)
+        if suite.problems:  # A part of the suite would give wrong marks.
+            raise SuiteError("\n".join(suite.problems))
         inputs = [path for path in options.tests.rglob("*") if path.suffix != ".zip"]  # not an earlier output
-        check_outputs([options.output], inputs=[options.requirements, options.tests, *inputs])
+        check_outputs([output], inputs=[options.requirements, options.tests, *inputs])
+        if not options.output:
+            _check_default_output()
+        _report("warning", [*suite.warnings, *_check_time(suite, options.total_time)])
     except (SuiteError, OutputError) as error:
         _report("error", str(error).splitlines())
         return 2
-    _report("error", suite.problems)
-    _report("warning", suite.warnings)
-    rules = suite.rules_of("", options.master)
-    seconds = time_for_tests(options.total_time, map(suite.rules_of, ("", *suite.exceptions)))
-    if seconds <= 0:
-        parser.exit(2, "error: no time is left for tests: build_timeout is as long as --total-time\n")
-    cases, factor, share = fit_timeouts(suite.cases, seconds)
-    if (pauses := total_pauses(cases)) >= seconds:
-        warning = f"the pauses of per_line alone take {pauses:.0f} s of the {seconds:.0f} s for tests"
-        _report("warning", [f"{warning}, so even a correct program may lose points; raise --total-time"])
-    elif factor < share:
-        warning = f"timeouts were reduced to {factor:.0%}, but a run may last {share:.0%} of its original timeout"
-        _report("warning", [f"{warning}, so all tests take at most {longest_time(cases):.0f} s"])
-    elif factor < 1:
-        warning = f"timeouts were reduced to {factor:.0%}, so that all tests take at most {seconds:.0f} s"
-        _report("warning", [warning])
+    cases, rules = suite.cases, suite.rules_of("", options.master)
     explained = []
     for number, case in enumerate(cases, 1):
         show_progress(f"preparing test {number} of {len(cases)}")
@@ -77,15 +71,43 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     try:
         requirements = read_file(options.requirements) if options.requirements else None
         archive = pack(explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
-        _write(options.output, archive)
+        _write(output, archive)
     except OSError as error:
-        parser.exit(2, f"error: {error.filename or options.output}: {error.strerror}\n")
+        parser.exit(2, f"error: {error.filename or output}: {error.strerror}\n")
     points = total_points(cases)
-    print(f"{options.output}: {len(cases)} test{'s' * (len(cases) != 1)}, {points:g} point{'s' * (points != 1)}")
+    print(f"{output}: {len(cases)} test{'s' * (len(cases) != 1)}, {points:g} point{'s' * (points != 1)}")
     if suite.exceptions:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")
-    return 2 if suite.problems else 0
+    return 0
+
+
+def _check_default_output() -> None:
+    """Raise OutputError if the default output would replace anything but an unchanged earlier one."""
+    try:
+        is_replaceable = not _OUTPUT.is_file() or is_unchanged(_OUTPUT.read_bytes())
+    except OSError as error:
+        raise OutputError(f"{_OUTPUT}: {error.strerror}") from error
+    if not is_replaceable:
+        raise OutputError(
+            f"{_OUTPUT}: this is not an unchanged output of this command; move it, or name a file with -o"
+        )
+
+
+def _check_time(suite: Suite, total_seconds: float) -> list[str]:
+    """Raise SuiteError if a test can never have its full timeout. Return a warning if not all can have it at once."""
+    rules = map(suite.rules_of, ("", *suite.exceptions))
+    seconds = deadline(total_seconds) - max((rule.build_timeout for rule in rules if rule.build), default=0.0)
+    if seconds <= 0:
+        raise SuiteError("no time is left for tests: build_timeout is as long as --total-time")
+    advice = f"but there are {seconds:.0f} s for tests; raise --total-time"
+    if (pauses := longest_time(suite.cases, scale=0)) >= seconds:
+        raise SuiteError(f"the pauses of per_line alone take {pauses:.0f} s, {advice}")
+    if longest_run(longest := max(suite.cases, key=longest_run)) > seconds:
+        raise SuiteError(f"the test {longest.name} may take {longest_run(longest):.0f} s, {advice}")
+    if (total := longest_time(suite.cases)) > seconds:
+        return [f"a program that is slow in most tests may need {total:.0f} s, {advice}"]
+    return []
 
 
 def _write(path: Path, content: bytes) -> None:
@@ -118,14 +140,7 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("tests", type=Path, metavar="TESTS", help="a folder of test scripts, as for grade")
-    add(
-        "-o",
-        "--output",
-        type=Path,
-        default=Path("autograder.zip"),
-        metavar="FILE",
-        help="the zip file to write (default: %(default)s)",
-    )
+    add("-o", "--output", type=Path, metavar="FILE", help=f"the zip file to write (default: {_OUTPUT})")
     add(
         "--master",
         metavar="COMMAND",

@@ -5,8 +5,6 @@ As on Gradescope, it runs with Docker's default capabilities, and submissions ru
 
 from __future__ import annotations
 
-import json
-import re
 import shutil
 import subprocess
 import sys
@@ -31,6 +29,7 @@ from support.grades import (
 )
 from support.gradescope import gradescope, read_results, start
 
+from scripts.autograder import main
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
 from tools.grading.intake.interpreters import base_python
@@ -93,9 +92,9 @@ def test_results_come_before_the_deadline(tests: Path, tmp_path: Path) -> None:
     variables = {"PATH": "/usr/bin:/bin", "AUTOGRADER_ROOT": str(root)}
     log = subprocess.check_output(["sh", root / "source" / "run_autograder"], env=variables, timeout=LIMIT_SECONDS)
     found = read_results(tests)
-    assert found["output"].endswith("these tests earned no points: one and tests that are not shown.")
-    assert [test["output"] for test in found["tests"]] == ["The autograder had no time left for this test."] * 2
-    assert b"there was no time for one and secret" in log
+    assert found["output"].endswith("these tests did not get their full timeout: one and tests that are not shown.")
+    assert all("had no time left" in test["output"] for test in found["tests"])
+    assert b"there was not enough time for one and secret" in log
 
 
 def test_zip_must_not_replace_a_test(tests: Path) -> None:
@@ -165,63 +164,54 @@ def test_overrides_are_listed(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("options", "limit"), [([], 30), (["--total-time", "40"], 100)])
-def test_timeouts_are_scaled(tests: Path, tmp_path: Path, options: list[str], limit: float) -> None:
-    hand_in(tests, {"two.txt": SCRIPT, "tests.toml": "[defaults]\ntimeout = 100\nruns = 9\n"})
-    done = grade(tests, "-o", tmp_path / "autograder.zip", *options, script="autograder.py")
-    warning = "warning: timeouts were reduced to 30%, so that all tests take at most 540 s\n"
-    assert (done.returncode, done.stderr) == (0, warning if limit == 30 else "")
-    with zipfile.ZipFile(tmp_path / "autograder.zip") as packed:
-        prepared = json.loads(packed.read("prepared.json"))
-    assert {case["settings"]["timeout"] for case in prepared["cases"]} == {limit}
-    assert max(case["min_seconds"] for case in prepared["cases"]) <= limit, "without per_line, the share adds no time"
-
-
-@pytest.mark.long
 @pytest.mark.parametrize(
-    ("pause", "limit", "warning"),
+    ("settings", "status", "message"),
     [
-        (5, 20, "to 20%, but a run may last 60% of its original timeout, so all tests take at most 540 s"),
-        (15, 60, "per_line alone take 540 s"),
+        ("timeout = 100\nruns = 5", 0, ""),
+        ("timeout = 100\nruns = 9", 0, "warning: a program that is slow in most tests may need 900 s"),
+        ("timeout = 600", 2, "error: the test one may take 600 s"),
+        ("per_line = 20\nruns = 9", 2, "error: the pauses of per_line alone take 720 s"),
     ],
 )
-def test_timeouts_leave_time_for_pauses(tmp_path: Path, pause: int, limit: int, warning: str) -> None:
-    """Each run has 60 s for four pauses, its spare time and its timeout."""
-    tests = hand_in(tmp_path / "tests", {"one.txt": f"#: timeout = 100\n#: runs = 9\n#: per_line = {pause}\n{SCRIPT}"})
+def test_suite_that_may_not_fit(tests: Path, tmp_path: Path, settings: str, status: int, message: str) -> None:
+    hand_in(tests, {"tests.toml": f"[defaults]\n{settings}\n"})
     done = grade(tests, "-o", tmp_path / "autograder.zip", script="autograder.py")
-    assert done.returncode == 0 and warning in done.stderr
-    with zipfile.ZipFile(tmp_path / "autograder.zip") as packed:
-        (case,) = json.loads(packed.read("prepared.json"))["cases"]
-    assert (case["settings"]["timeout"], case["min_seconds"]) == (limit, 60)
+    assert done.stderr == (message and f"{message}, but there are 570 s for tests; raise --total-time\n")
+    assert (done.returncode, (tmp_path / "autograder.zip").exists()) == (status, not status)
 
 
 @pytest.mark.long
-def test_each_run_gets_its_share(tmp_path: Path) -> None:
-    """The last test's pauses cut the timeouts to a fraction of a second. They end when the program exits."""
-    scripts = {
-        "1-paced.txt": f"#: per_line = 0.01\n{SCRIPT}",
-        "2-at-once.txt": SCRIPT,
-        "3-hangs.txt": f"#: timeout = 2\n#: per_line = 0.3\n{SCRIPT}stabilize\n",
-        "4-long-pauses.txt": f"#: per_line = 107.5\njoinServer 9\n{SCRIPT}",
-    }
-    program = f'{SHELL}read line\n[ "$line" = "joinServer 9" ] && exit\ngrep -q stabilize && sleep 500\nsleep 1\n'
-    tests, ann = hand_in(tmp_path / "tests", scripts), hand_in(tmp_path / "ann", {"master": program})
-    with start(tests, ann, warning=r"warning: timeouts were reduced to 2%.*\n") as autograder:
+def test_timeout_is_not_shortened_for_a_program_that_fits(tests: Path, tmp_path: Path) -> None:
+    """An equal share of the time would be 0.4 s."""
+    hand_in(tests, {"two.txt": f"#: timeout = 500\n#: runs = 28\n{SCRIPT}stabilize\n"})
+    ann = hand_in(tmp_path / "ann", {"master": f"{SHELL}grep -q stabilize || sleep 1\n"})
+    with start(tests, ann, warning="warning: a program that is slow .*\n") as autograder:
         assert autograder.wait(LIMIT_SECONDS) == 0
-    results = read_results(tests)["tests"]
-    assert [test["status"] for test in results] == ["passed", "passed", "failed", "passed"]
-    assert int(re.search(r"timed out after (\d+) s", results[2]["output"])[1]) >= 2
+    assert [test["score"] for test in read_results(tests)["tests"]] == [1, 1]
+
+
+def test_invalid_test_prevents_the_zip(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"two.txt": f"#: visibility = 'hiden'\n{SCRIPT}"})
+    done = grade(tests, "-o", tmp_path / "autograder.zip", script="autograder.py")
+    assert (done.returncode, (tmp_path / "autograder.zip").exists()) == (2, False)
+    assert "two.txt" in done.stderr
 
 
 @pytest.mark.long
-def test_share_does_not_extend_build(tests: Path, tmp_path: Path) -> None:
-    """The build would succeed within the run's share of 500 s."""
-    settings = "[defaults]\ntimeout = 500\nper_line = 0.01\nbuild = 'sleep 20'\nbuild_timeout = 0.2\n"
-    hand_in(tests, {"tests.toml": settings})
-    ann = hand_in(tmp_path / "ann", {"master": SHELL})
-    with start(tests, ann, warning=r"warning: .* a run may last 100% .*\n") as autograder:
-        assert autograder.wait(LIMIT_SECONDS) == 0
-    assert "build (sleep 20) timed out" in read_results(tests)["output"]
+def test_default_output_replaces_only_an_unchanged_one(
+    tests: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    archive = tmp_path / "autograder.zip"
+    assert main([str(tests)]) == 0
+    first = archive.read_bytes()
+    assert main([str(tests), "--memory=100"]) == 0
+    assert archive.read_bytes() != first
+    with zipfile.ZipFile(archive, "a") as packed:
+        packed.writestr("mine.sh", "apt-get install -y default-jdk\n")
+    edited = archive.read_bytes()
+    assert (main([str(tests)]), archive.read_bytes()) == (2, edited)
+    assert (main([str(tests), "-o", archive.name]), archive.read_bytes()) == (0, first)
 
 
 def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:

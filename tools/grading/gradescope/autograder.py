@@ -14,10 +14,12 @@ import time
 import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
 from formats.text import listed, printable
+from tools.grading.gradescope.schedule import Progress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.judging.case import Case
@@ -25,7 +27,7 @@ from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.results.attention import concerns
 from tools.grading.results.reporters import failure_details, summary
 from tools.grading.results.scoring import CaseResult, Grader
-from tools.grading.running.grader_failures import diagnose
+from tools.grading.running.grader_failures import GraderError, diagnose
 from tools.grading.running.sandbox import Limits
 from tools.grading.running.workers import Workers
 
@@ -40,6 +42,7 @@ _CLEANUP_SECONDS = 3.0
 
 _KILLED = "The autograder was stopped before this test finished, possibly because it ran out of memory."
 _NO_TIME = "The autograder had no time left for this test."
+_NOT_REPEATED = "This test ran with a shortened timeout, and the autograder had no time left to repeat it."
 
 
 class _DeadlineError(BaseException):
@@ -70,7 +73,7 @@ def main(source: Path, root: Path, started: float) -> int:
     python = choose_python(str(environment)) if environment.exists() else sys.executable  # setup.sh chose it.
     packages = () if environment.exists() else own_packages()  # for a wrapper that starts another Python
     submission = Submission("submission", root / "submission", rules, packages=packages)
-    finished: dict[int, CaseResult] = {}
+    finished: dict[int, Progress] = {}
     _save(results, submission, cases, finished)
     workers = Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata])
     deadline = started + prepared["deadline"]
@@ -79,24 +82,32 @@ def main(source: Path, root: Path, started: float) -> int:
             with suppress(_DeadlineError), _time_limit(deadline - time.monotonic()):
                 (submission,) = prepare([submission], workers, limits, python)
                 _save(results, submission, cases, finished)
-                for _, result in Grader(cases, workers, limits).grade([submission]):
-                    if isinstance(result, str):
-                        submission = submission.ungraded(result)
-                    else:
-                        finished[result.number] = result
-                    _save(results, submission, cases, finished)
+                if not submission.problem:
+                    run = partial(_run, submission, workers, limits)
+                    for progress in run_tests(cases, run, lambda: deadline - time.monotonic()):
+                        finished[progress.result.number] = progress
+                        _save(results, submission, cases, finished)
             during_cleanup.enter_context(_time_limit(max(deadline - time.monotonic(), _CLEANUP_SECONDS)))
     except Exception as error:
         submission = submission.ungraded(diagnose(error))
     _save(results, submission, cases, finished, is_final=True)
-    attention = [f"Needs your attention: {concern}" for concern in concerns(submission, [*finished.values()])]
+    tests = [progress.result for progress in finished.values()]
+    attention = [f"Needs your attention: {concern}" for concern in concerns(submission, tests)]
     if submission.fault is Fault.SETUP:
         attention.append(f"Needs your attention: {submission.problem}")
     if not submission.problem and (skipped := _unfinished(cases, finished)):
-        attention.append(f"Needs your attention: there was no time for {listed(case.name for case in skipped)}")
+        attention.append(f"Needs your attention: there was not enough time for {listed(case.name for case in skipped)}")
     for line in [*workers.notes, *attention]:
         print(printable(line, 10_000))  # Only instructors see stdout.
     return 0
+
+
+def _run(submission: Submission, workers: Workers, limits: Limits, case: Case) -> CaseResult:
+    """Run one test. Raises GraderError."""
+    ((_, result),) = Grader([case], workers, limits).grade([submission])
+    if isinstance(result, str):
+        raise GraderError(result)
+    return result
 
 
 @contextmanager
@@ -114,8 +125,8 @@ def _time_limit(seconds: float) -> Iterator[None]:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def _unfinished(cases: Sequence[Case], finished: Mapping[int, CaseResult]) -> list[Case]:
-    return [case for number, case in enumerate(cases, 1) if number not in finished]
+def _unfinished(cases: Sequence[Case], finished: Mapping[int, Progress]) -> list[Case]:
+    return [case for number, case in enumerate(cases, 1) if number not in finished or not finished[number].is_final]
 
 
 def _submitters(metadata: Path) -> set[str]:
@@ -135,7 +146,7 @@ def _save(
     path: Path,
     submission: Submission,
     cases: Sequence[Case],
-    finished: Mapping[int, CaseResult],
+    finished: Mapping[int, Progress],
     is_final: bool = False,
 ) -> None:
     """Replace results.json atomically. Gradescope adds up the scores of the tests."""
@@ -146,7 +157,7 @@ def _save(
         output.append(_describe_skipped(skipped))
     missing = submission.problem or (_NO_TIME if is_final else _KILLED)
     results = {
-        "execution_time": round(sum(result.seconds for result in finished.values()), 3),
+        "execution_time": round(sum(result.seconds for result, _ in finished.values()), 3),
         "output": "\n".join(output).strip(),
         "output_format": "text",
         "visibility": "visible",
@@ -161,22 +172,25 @@ def _save(
 
 
 def _describe_skipped(cases: Sequence[Case]) -> str:
-    """List the tests for which there was no time. Students see this, so it names only the visible ones."""
+    """List the tests for which the time didn't suffice. Students see this, so it names only the visible ones."""
     names = [printable(case.name, 500) for case in cases if case.settings.visibility == "visible"]
     names += ["tests that are not shown"] if len(names) < len(cases) else []
-    return f"The autograder ran out of time, so these tests earned no points: {listed(names)}."
+    return f"The autograder ran out of time, so these tests did not get their full timeout: {listed(names)}."
 
 
-def _test(number: int, case: Case, result: CaseResult | None, missing: str) -> dict[str, Any]:
+def _test(number: int, case: Case, progress: Progress | None, missing: str) -> dict[str, Any]:
     """Describe one test. *missing* says why it may have no result."""
     # With a "hidden" test, Gradescope would never show the student's total.
     is_secret = case.settings.is_generated_hidden
+    result, is_final = progress or (None, True)
     if result is None:
         output = [missing]
     elif is_secret:
         output = ["This is a hidden test, so its script and output are not shown."]
     else:
         output = [summary(result), *(() if result.passed else failure_details(result))]
+    if not is_final:
+        output.append(_NOT_REPEATED)
     return {
         "name": printable(case.name, 500),
         "number": str(number),

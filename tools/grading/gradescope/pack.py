@@ -6,18 +6,18 @@ only the standard library and spends its time on the submission.
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import zipfile
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.results.scoring import input_of
 from tools.grading.running.sandbox import Limits
 from tools.grading.running.workers import ROOT
 
@@ -36,57 +36,18 @@ _MODULES = (
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """The timestamp of every entry, so that the same tests produce the same bytes."""
 
-_TIME_BUDGET = 0.9
-"""The fraction of Gradescope's timeout that the build and the tests may use."""
-
 _RESERVE_SECONDS = 30.0
-"""How long before that timeout the autograder stops, if repeated runs, waits or overtime exceed the budget."""
+_MAX_RESERVED_SHARE = 0.1
+"""How long before Gradescope's timeout the autograder stops."""
+
+_COMMENT = b"Daadkvs autograder, SHA-256 of all earlier bytes: "
+_DIGEST_LENGTH = 64
+"""The zip file ends in this comment and a digest, by which a later run knows that nobody has edited it."""
 
 
-def time_for_tests(total: float, rules: Iterable[SubmissionSettings]) -> float:
-    """Return how many of Gradescope's *total* seconds remain after the longest build that *rules* allow."""
-    return _TIME_BUDGET * total - max((rule.build_timeout for rule in rules if rule.build), default=0.0)
-
-
-def total_pauses(cases: Sequence[Case]) -> float:
-    """Return the seconds that `per_line` adds to the tests, however fast a program is."""
-    return sum(case.settings.per_line * len(case.script) * case.settings.runs for case in cases)
-
-
-def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float, float]:
-    """Fit all runs into *seconds*. Return the cases, and the scale factors of their timeouts and `min_seconds`.
-
-    The timeouts leave room for the longest waits of `per_line`, which few programs need. So that the others don't
-    lose that time, each run also keeps its share of *seconds*.
-
-    If the pauses alone take that long, no timeout is short enough, so only the timeouts themselves are fitted.
-    """
-    total = sum(case.settings.timeout * case.settings.runs for case in cases)
-    share = seconds / max(total, seconds)
-    if (pauses := total_pauses(cases)) < seconds:
-        seconds -= pauses
-        total += sum(input_of(case).spare * case.settings.runs for case in cases)  # It shrinks with the timeout.
-    if total <= seconds:
-        return list(cases), 1.0, 1.0
-    factor = seconds / total
-    scaled = [
-        replace(
-            case,
-            settings=replace(case.settings, timeout=round(case.settings.timeout * factor, 3)),
-            min_seconds=round(case.settings.timeout * share, 3),
-        )
-        for case in cases
-    ]
-    return scaled, factor, share
-
-
-def longest_time(cases: Sequence[Case]) -> float:
-    """Return the seconds that the tests take on an idle machine if every run uses all its waits and then hangs."""
-    total = 0.0
-    for case in cases:
-        waits = case.settings.per_line * len(case.script) + input_of(case).spare
-        total += max(case.settings.timeout + waits, case.min_seconds) * case.settings.runs
-    return total
+def deadline(total_seconds: float) -> float:
+    """Return how many seconds the build and the tests may take, if Gradescope's timeout is *total_seconds*."""
+    return total_seconds - min(_RESERVE_SECONDS, _MAX_RESERVED_SHARE * total_seconds)
 
 
 def pack(
@@ -107,7 +68,7 @@ def pack(
         "rules": asdict(rules),
         "exceptions": exceptions,
         "limits": limits._asdict(),
-        "deadline": max(_TIME_BUDGET * total_seconds, total_seconds - _RESERVE_SECONDS),
+        "deadline": deadline(total_seconds),
     }
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
@@ -120,7 +81,19 @@ def pack(
         if requirements is not None:
             _add(archive, "requirements.txt", requirements, 0o600)
         _add(archive, PREPARED, json.dumps(prepared, indent=1).encode(), 0o600)
-    return buffer.getvalue()
+        archive.comment = _COMMENT + bytes(_DIGEST_LENGTH)
+    return _with_digest(buffer.getvalue())
+
+
+def is_unchanged(archive: bytes) -> bool:
+    """Check whether `pack` returned exactly these bytes."""
+    return archive == _with_digest(archive)
+
+
+def _with_digest(archive: bytes) -> bytes:
+    """Replace the last bytes with a digest of the others."""
+    start = archive[:-_DIGEST_LENGTH]
+    return start + hashlib.sha256(start).hexdigest().encode()
 
 
 def _add(archive: zipfile.ZipFile, name: str, data: bytes, mode: int) -> None:
