@@ -17,14 +17,7 @@ from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import (
-    crash_of,
-    ended_with_input,
-    environment_cause,
-    notes_of_ending,
-    notes_of_stderr,
-    shows_failure,
-)
+from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -162,16 +155,14 @@ class BugSearch:
         That is so if the program refuses a trivial script with an error status, or fails on an empty script too.
         A program that answers the trivial script does start, even if it crashes at the end of every input.
         """
-        case, run, _ = trial
+        run = trial.run
         if not _has_failed(trial) or _has_answers(trial):
             return
         if not is_trivial and _has_answers(self._runner.run([self._smoke_case()])[0]):
             return
         refused = run.ending == "ended" and run.status > 0 and not shows_failure(run.stderr)
         if (is_trivial and refused) or _has_failed(self._runner.run([make_case("empty", [], self._settings)])[0]):
-            notes = notes_of_ending(
-                run, crash_of(case, run) or (f"It exited with status {run.status}." if refused else "")
-            )
+            notes = describe_ending(run, answers_missing=True)
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
             hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
@@ -274,9 +265,8 @@ def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
 
 
 def _has_failed(trial: Trial) -> bool:
-    """Check whether a program crashed or exited with an error status, other than for reaching the end of its input."""
-    run = trial.run
-    return bool(trial.violation(Kind.CRASH)) or (run.status != 0 and not ended_with_input(run))
+    """Check whether a program crashed or exited with an error status."""
+    return bool(trial.violation(Kind.CRASH)) or trial.run.status != 0
 
 
 def _has_answers(trial: Trial) -> bool:

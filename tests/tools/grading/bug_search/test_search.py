@@ -25,10 +25,10 @@ pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux
 
 FLAKY = """
 script=$(cat)
-case $script in *stabilize*) exit 1 ;; esac
+case $script in *stabilize*) kill -9 $$ ;; esac
 runs="$1/$(echo "$script" | cksum)"
 echo >> "$runs"
-test $(($(wc -l < "$runs") % 3)) = 0
+test $(($(wc -l < "$runs") % 3)) = 0 || kill -9 $$
 """
 """Always crashes on a stabilize. On any other script, it crashes twice and then works once."""
 
@@ -57,7 +57,7 @@ def test_random_scripts_have_their_own_time() -> None:
 
 
 def test_shrinking_runs_out_of_time() -> None:
-    with searching("exit 1", shrink_seconds=0) as search:
+    with searching("kill -9 $$", shrink_seconds=0) as search:
         search.run_suite([make_case("test", [b"joinServer 0", b"stabilize"], SETTINGS)])
     assert "Shrinking ran out of time" in report(search)
 
@@ -87,7 +87,7 @@ def test_no_pattern_that_leaves_answers_wrong() -> None:
 
 @pytest.mark.long
 def test_failure_that_never_recurs_is_called_a_race(tmp_path: Path) -> None:
-    with searching('! mkdir "$1/ran" 2> /dev/null', str(tmp_path)) as search:
+    with searching('! mkdir "$1/ran" 2> /dev/null || kill -9 $$', str(tmp_path)) as search:
         search.run_suite([make_case("test", [b"joinServer 0"], SETTINGS)])
     assert "(reproduced 0 of 10 times)" in report(search) and "probably a race" in report(search)
 
