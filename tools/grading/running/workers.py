@@ -19,6 +19,7 @@ import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import cached_property
 from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
@@ -42,8 +43,7 @@ _MAX_FOLDER_BYTES = 36
 """With a longer temporary folder, programs get a TMPDIR in /tmp, because a Unix socket's path has at most 103 bytes."""
 
 _ENABLE_NAMESPACES = (
-    "User namespaces would avoid that: on Ubuntu, run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; "
-    "in Docker, use --privileged."
+    "on Ubuntu, run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; in Docker, use --privileged"
 )
 
 _BOOTSTRAP = """
@@ -120,7 +120,7 @@ class Workers:
                 folder.chmod(0o711)  # Programs of another user must reach their own folders inside.
             (self.folder / "root").mkdir()  # Each run assembles its file system here, in its own mount namespace.
             self._config = self._config._replace(folder=self.folder, short_folder=short)
-            if self._is_automatic and self._shares_network():
+            if self._is_automatic and not self.has_namespaces:
                 self.jobs = 1
             self._cleanup = cleanup.pop_all()
 
@@ -187,15 +187,26 @@ class Workers:
         if self.jobs < self._number:
             note += ". They ran one at a time, which is slower, so that their ports can't collide."
             if self._config.isolate and HAS_PROC:
-                note += f" {_ENABLE_NAMESPACES}"
+                note += f" User namespaces would avoid that: {_ENABLE_NAMESPACES}."
         return [*notes, note]
 
-    def _shares_network(self) -> bool:
+    @cached_property
+    def has_namespaces(self) -> bool:
+        """Whether runs are isolated, which an empty program finds out. Raises GraderError."""
         ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
         if result.ending == "lost" and (failure := failure_of_run(result)):
             raise GraderError(failure)
         self._shared.clear()
-        return NETWORK in result.shared
+        self._config = self._config._replace(insists=result.ending == "ended" and NETWORK not in result.shared)
+        return NETWORK not in result.shared
+
+    def require_namespaces(self) -> None:
+        """Raise GraderError unless runs are isolated."""
+        if not self.has_namespaces:
+            raise GraderError(
+                "this machine forbids user namespaces, so submissions could read the tests and change your files. "
+                f"Allow them ({_ENABLE_NAMESPACES}), or accept that risk with --no-namespaces"
+            )
 
     def _stop_workers(self) -> None:
         for worker in self._workers.values():

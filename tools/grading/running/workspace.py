@@ -96,6 +96,8 @@ class Job(NamedTuple):
     """Relative to `folder`."""
     packages: tuple[str, ...] = ()
     """Folders to append to the import path of Python programs."""
+    build: str = ""
+    """The shell command that builds the program. The paths that it names are visible to the runs too."""
 
 
 class WorkerConfig(NamedTuple):
@@ -109,6 +111,8 @@ class WorkerConfig(NamedTuple):
     inherit: bool
     short_folder: Path
     """Where the workers put links to their folders, for a short TMPDIR. It is `folder` if that is short enough."""
+    insists: bool = False
+    """Whether namespaces are known to work. A run then fails to start rather than go without them."""
 
 
 class Workspace:
@@ -293,7 +297,9 @@ class Workspace:
 
     @property
     def _has_namespaces(self) -> bool:
-        return self._config.isolate and HAS_PROC and (self._trial.ending, self._trial.status) == ("ended", 0)
+        if not (self._config.isolate and HAS_PROC):
+            return False
+        return self._config.insists or (self._trial.ending, self._trial.status) == ("ended", 0)
 
     @cached_property
     def _trial(self) -> RunResult:
