@@ -339,7 +339,7 @@ class Run:
     def command(self, line: Text) -> Answer:
         """Execute one line of a script."""
         data = _to_bytes(line)
-        answers = [] if b"\n" in data else self._run_lines(data, check=True)
+        answers = self._run_lines(data + b"\n", check=True) if data.splitlines() == [data] else []
         if not answers:
             raise DaadkvsError(f"this is not one command: {line!r:.80}")
         return answers[0]
@@ -352,11 +352,9 @@ class Run:
         """
         if isinstance(check, Text | bytearray | memoryview):
             raise TypeError("script takes one script; its second argument, check, must be True or False")
-        return self._run_lines(_decode_script(_to_bytes(text)), check)
+        return self._run_lines(_clean(_to_bytes(text)), check)
 
     def _run_lines(self, lines: bytes, check: bool) -> list[Answer]:
-        if not lines.endswith(b"\n"):
-            lines += b"\n"
         answers = self._collect(self._master.request(lines, lines.count(b"\n")))
         failed = next((answer for answer in answers if answer.type != "ok"), None)
         if check and failed is not None:
@@ -526,30 +524,20 @@ def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
 
 # -- conversions -------------------------------------------------------------------------------------------
 
-_LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000])[^ \t\n]+")
+_LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000])[^ \t\r\n]+")
 """A key that a script line can hold: one word. Unicode whitespace at its start would count as a separator."""
 
 
-def _decode_script(data: bytes) -> bytes:
-    """Convert a script to UTF-8 with LF line endings, by the rules of control/line_reader.py. Raises DaadkvsError.
+def _clean(script: bytes) -> bytes:
+    """Return a script in clean form (formats/text.py). Raises DaadkvsError.
 
-    The master can't do that here, because it sees all scripts of a run as one input.
+    The master can't decode it, because it sees all scripts of a run as one input.
     """
     text_formats = _load_module("formats", "text.py")
     try:
-        data = text_formats.Decoder().decode(data, final=True)
+        return bytes(text_formats.clean(script))
     except text_formats.NotTextError as error:
         raise DaadkvsError(str(error)) from None
-    if b"\n" in data:
-        return data
-    names = {name.lower().encode() for name in _load_module("formats", "commands.py").COMMAND_NAMES}
-    parts = [part.removeprefix(text_formats.BOM) for part in data.split(b"\r")]
-    is_command = [text_formats.read_word(part)[0].lower() in names for part in parts]
-    if not any(is_command[1:]):  # any CR belongs to a key or value
-        return data
-    if sum(is_command) + sum(map(text_formats.is_blank_or_comment, parts)) < len(parts):
-        raise DaadkvsError("lines end in CR alone, and some are not commands; save it with LF line endings")
-    return data.replace(b"\r", b"\n")
 
 
 @lru_cache
@@ -566,9 +554,8 @@ def _fits_on_line(key: bytes, value: bytes | None = None) -> bool:
     """Check whether the master would read exactly this key and value from a script line."""
     if not _LINE_KEY.fullmatch(key.decode("utf-8", "surrogateescape")):
         return False
-    if value is None:
-        return not key.endswith((b"\r", b"\x1a"))
-    return bool(value) and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t\r\x1a"
+    last = key if value is None else value
+    return last.splitlines() == [last] and last[0] not in b" \t" and last[-1] not in b" \t\x1a"
 
 
 def _to_bytes(text: Text) -> bytes:

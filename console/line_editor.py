@@ -37,7 +37,7 @@ from prompt_toolkit.styles import Style
 from console.completion import Suggestion, hint, split
 from console.key_input import KeyInput
 from console.terminal import pending_bytes
-from formats.text import read_stream
+from formats.text import from_text, read_stream, split_lines, to_text
 from rpc import debugging
 
 HISTORY_LINES = 2000
@@ -114,7 +114,7 @@ class LineEditor:
         for line in self._pasted:
             if line:
                 self._session.history.append_string(line)
-        return [*first.split("\n"), *self._pasted]  # Ctrl-Q can insert a literal newline
+        return [*_split(first), *self._pasted]  # Ctrl-Q can insert a line ending
 
     def left_canonical_mode(self) -> None:
         """Note that the input now waiting was typed in canonical mode. Call this right after the mode changes."""
@@ -237,7 +237,7 @@ class LineEditor:
 
     def _paste(self, buffer: Buffer, text: str) -> None:
         """Insert pasted text. Each line that ends in a newline counts as entered."""
-        first, *others = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
+        first, *others = _split(text)
         if not others:
             buffer.insert_text(first)
             return
@@ -249,6 +249,10 @@ class LineEditor:
         self._unfinished = last + after
         buffer.document = Document(before + first)
         buffer.validate_and_handle()
+
+
+def _split(text: str) -> list[str]:
+    return [*map(to_text, split_lines(from_text(text)))]
 
 
 def _end_search(event: KeyPressEvent) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from console import terminal
 from control.line_reader import may_be_cut
-from formats.text import to_text
+from formats.text import split_lines, to_text
 
 
 class LineCutError(Exception):
@@ -33,7 +33,7 @@ class PlainInput:
     def read(self) -> list[str]:
         """Wait for a line. Raises EOFError (Ctrl-D), KeyboardInterrupt (Ctrl-C) or LineCutError."""
         terminal.write(self._terminal_fd, self._prompt)
-        return [self._read_line()]
+        return [*map(to_text, split_lines(self._read_line()))]  # Ctrl-V can insert a CR
 
     def take_key(self) -> bytes:
         """Remove and return the next byte, or b"" if there is none."""
@@ -50,7 +50,7 @@ class PlainInput:
         """Discard the keys that a question has left, as the terminal discards its own at Ctrl-C."""
         self._waiting = b""
 
-    def _read_line(self) -> str:
+    def _read_line(self) -> bytes:
         if self._waiting.startswith(terminal.EOF_KEYS):
             raise EOFError
         data = self._first_line(self._waiting)
@@ -74,7 +74,7 @@ class PlainInput:
             raise LineCutError
         if not data:
             raise EOFError
-        return to_text(data).removesuffix("\n")
+        return data.removesuffix(b"\n").removesuffix(b"\r")
 
     def _first_line(self, data: bytes) -> bytes:
         """Return the first line with its LF, if it has one. The rest waits, since it may answer a question."""

@@ -25,7 +25,7 @@ MAX_JSON_LINE = 6 * MAX_LINE
 
 SPACE_OR_TAB = b" \t"
 _SEPARATOR = re.compile(rb"[ \t]+")
-_LINE_KEY = re.compile(rb"(?!" + WHITESPACE_PATTERN + rb")[^ \t\n]+")
+_LINE_KEY = re.compile(rb"(?!" + WHITESPACE_PATTERN + rb")[^ \t\r\n]+")
 _ID_DIGITS = 18
 
 OPERATION = re.compile(
@@ -314,6 +314,6 @@ def format_command(command: Command) -> bytes:
 
 def _fits_on_line(key: bytes, last: bytes) -> bool:
     """Check whether a line would preserve a command's *key* and its *last* argument, which may be the key."""
-    if not last or not _LINE_KEY.fullmatch(key):
+    if last.splitlines() != [last] or not _LINE_KEY.fullmatch(key):
         return False
-    return b"\n" not in last and last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\r\x1a"
+    return last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\x1a"

@@ -1,9 +1,8 @@
-"""Split the input on a file descriptor into script lines, in any encoding and with any line ending."""
+"""Read script lines from a file descriptor as they arrive, and discard those that are too long."""
 
 from __future__ import annotations
 
 import os
-import re
 import select
 import termios
 import time
@@ -13,23 +12,15 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from control import grammar
-from formats.text import BOM, Decoder, NotTextError, is_blank_or_comment
+from formats.text import LineSplitter, NotTextError
 
 READ_BYTES = 64 << 10  # a larger buffer is freshly mapped for each read, which takes 40 µs
 
 MAX_READY_READS = 64
 """The most reads that `LineReader.ready` makes, so that a huge line can't delay pending output."""
 
-CTRL_Z_SECONDS = 0.5
-"""How long a line that ends in Ctrl-Z waits for the end of the input, since its writer may be waiting for an answer.
-
-If the input is still open then, that Ctrl-Z wasn't final, and the line runs with it as data.
-"""
-
 TERMINAL_LINE_BYTES = 4094
 """The longest line that has certainly survived a terminal's own line editing. Linux keeps one byte more."""
-
-_CR_LINE = re.compile(rb"[^\r]+")
 
 
 class OversizedLine(NamedTuple):
@@ -54,9 +45,8 @@ class LineReader:
         """Read from *fd*. With *allow_json*, lines that hold a JSON object have a higher size limit."""
         self.fd = fd
         self._allow_json = allow_json
-        self._decoder = Decoder()
-        self._partial: bytearray | OversizedLine = bytearray()  # the line whose end has not arrived
-        self._line_feeds = 0
+        self._splitter = LineSplitter()
+        self._oversized: OversizedLine | None = None  # stands for the line whose end has not arrived
         self._at_eof = False
         self.lines: deque[bytes | OversizedLine] = deque()
         """The complete lines that have been read but not consumed."""
@@ -70,11 +60,8 @@ class LineReader:
     def wait(self) -> None:
         """Wait until a line is available or the input has ended."""
         while not self.lines and not self._at_eof:
-            if self._decoder.holds_line_ending and not wait_for(self.fd, select.POLLIN, CTRL_Z_SECONDS):
-                self._split(self._decoder.release())
-            else:
-                self.before_wait()
-                self._read()
+            self.before_wait()
+            self._read()
 
     def next(self) -> bytes | OversizedLine | None:
         """Wait for the next line and return it without its line ending, or None at the end of the input."""
@@ -95,13 +82,13 @@ class LineReader:
 
     @property
     def consumed(self) -> int:
-        """How many lines have been consumed. It is exact until the end of the input has been read."""
-        return self._line_feeds - len(self.lines)
+        """How many lines have been consumed."""
+        return self._splitter.count - len(self.lines)
 
     @property
     def is_within_line(self) -> bool:
         """Whether a line has begun whose end has not been read."""
-        return bool(self._partial)
+        return bool(self._splitter.partial or self._oversized)
 
     def _read(self) -> None:
         try:
@@ -109,66 +96,37 @@ class LineReader:
         except BlockingIOError:
             wait_for(self.fd, select.POLLIN)
             return
-        except OSError as error:  # a line without its LF is dropped, since it may have only half of its value
+        except OSError as error:  # a line without its ending is dropped, since it may have only half of its value
             self.failure, self._at_eof = str(error.strerror), True
-            self._split(self._decoder.release())
             return
         self.last_read_bytes, self.last_read_time = len(data), time.monotonic()
         self._at_eof = not data
         if may_be_cut(self.fd, data):
-            self._partial = CUT_LINE
+            self._oversized = CUT_LINE
         try:
-            data = self._decoder.decode(data, final=self._at_eof)
+            self._add(self._splitter.feed(data))
         except NotTextError as error:
             self.failure, self._at_eof = str(error), True
-            return
-        self._split(data)
-        if self._at_eof:
-            self._finish(self._pop_partial())
 
-    def _split(self, data: bytes) -> None:
-        first, *others = data.split(b"\n")
-        self._extend(first)
-        if others:
-            self._line_feeds += len(others)
-            line = self._pop_partial()
-            self.lines.append(_trim(line) if isinstance(line, bytes) else line)
-            *complete, last = others
-            self.lines.extend(map(_trim, complete) if b"\r" in data or BOM in data else complete)
-            self._extend(last)
+    def _add(self, lines: Iterator[bytes]) -> None:
+        """Queue the lines of one read. Only the first can be too long, since it may have begun in an earlier read."""
+        if (first := next(lines, None)) is not None:
+            self.lines.append(self._oversized or self._check_size(first) or first)
+            self._oversized = None
+            self.lines.extend(lines)
+        self._oversized = self._oversized or self._check_size(self._splitter.partial)
+        if self._oversized:
+            self._splitter.partial.clear()
+            if self._at_eof:
+                self.lines.append(self._oversized)
 
-    def _extend(self, data: bytes) -> None:
-        if isinstance(self._partial, OversizedLine):
-            return
-        self._partial += data
-        if len(self._partial) > grammar.MAX_LINE:
-            is_json = self._allow_json and grammar.is_json(self._partial[:READ_BYTES])
-            limit = grammar.MAX_JSON_LINE if is_json else grammar.MAX_LINE
-            if len(self._partial) > limit + len(b"\r"):
-                self._partial = OversizedLine(limit)
-
-    def _pop_partial(self) -> bytes | OversizedLine:
-        line, self._partial = self._partial, bytearray()
-        return line if isinstance(line, OversizedLine) else bytes(line)
-
-    def _finish(self, rest: bytes | OversizedLine) -> None:
-        """Handle the data after the last LF: an unterminated line, or a whole script with CR line endings."""
-        if isinstance(rest, OversizedLine):
-            self.lines.append(rest)
-            return
-        if self._line_feeds and rest.endswith(b"\r"):  # a CRLF that has lost its LF
-            self.lines.append(_trim(rest))
-            return
-        if not self._line_feeds:
-            rest = rest.removesuffix(b"\r")
-            if _has_command_after_cr(rest):
-                if all(is_blank_or_comment(line) or grammar.leading_command(line) for line in _cr_lines(rest)):
-                    self.lines.extend(map(_trim, rest.split(b"\r")))
-                else:
-                    self.failure = "lines end in CR alone, and some are not commands; save it with LF line endings"
-                return
-        if rest := rest.removeprefix(BOM):
-            self.lines.append(rest)
+    def _check_size(self, line: bytes | bytearray) -> OversizedLine | None:
+        """Return a placeholder if a line, or the start of one, is too long."""
+        if len(line) <= grammar.MAX_LINE:
+            return None
+        is_json = self._allow_json and grammar.is_json(line[:READ_BYTES])
+        limit = grammar.MAX_JSON_LINE if is_json else grammar.MAX_LINE
+        return OversizedLine(limit) if len(line) > limit else None
 
 
 def may_be_cut(fd: int, data: bytes) -> bool:
@@ -190,21 +148,3 @@ def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
         readers, writers = ([fd], []) if event == select.POLLIN else ([], [fd])
         return any(select.select(readers, writers, [], timeout))
     return bool(events)
-
-
-def _trim(line: bytes) -> bytes:
-    """Remove the CR of a CRLF and a leading byte-order mark, which concatenated files can have on any line."""
-    return line.removesuffix(b"\r").removeprefix(BOM)
-
-
-def _cr_lines(data: bytes) -> Iterator[bytes]:
-    """Yield the non-empty parts between CRs, one at a time: a huge value may have millions."""
-    return (_trim(match[0]) for match in _CR_LINE.finditer(data))
-
-
-def _has_command_after_cr(data: bytes) -> bool:
-    """Check whether CRs separate commands here, rather than being part of a value."""
-    rest = data.partition(b"\r")[2].lower()
-    if not any(name.lower().encode() in rest for name in grammar.COMMANDS):
-        return False
-    return any(map(grammar.leading_command, _cr_lines(rest)))

@@ -1,7 +1,8 @@
 """Text handling: read files however they were saved, find comments, and make arbitrary bytes safe to display.
 
-The *clean form* of a text is UTF-8 with LF line endings and no byte-order mark (BOM). Nothing is guessed: UTF-16 and
-UTF-32 are recognized by their BOM, and formats other than plain text by their signature.
+Every tool splits a script into lines with `LineSplitter`, which guesses nothing. A byte-order mark (BOM) declares UTF-16
+or UTF-32, and anything else is bytes. LF, CRLF and CR each end a line. The *clean form* of a text is these lines, each
+followed by an LF.
 
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
@@ -22,8 +23,8 @@ from typing import BinaryIO, cast
 BOM = codecs.BOM_UTF8
 """The UTF-8 byte-order mark. In concatenated files it can start any line."""
 
-_END_MARK = re.compile(rb"\x1a\r?\n?\Z")
-"""Ctrl-Z, the end-of-file character of DOS, and the line ending that an editor may have added after it."""
+_CTRL_Z = b"\x1a"
+"""The end-of-file character of DOS. It is dropped from the end of any line, since a pipe doesn't say which is last."""
 
 _ENCODINGS = {  # longest first: the BOM of UTF-32-LE starts with the BOM of UTF-16-LE
     codecs.BOM_UTF32_LE: "utf-32-le",
@@ -38,80 +39,92 @@ _SIGNATURES = {
     rb"\xd0\xcf\x11\xe0": "a Word document",
     rb"\x1f\x8b": "a gzip file",
     rb"%PDF-": "a PDF document",
-    rb"(?i)\s*<(?:!doctype\s+html|html)\W": "an HTML page",
+    rb"(?i)<(?:!doctype|html)\b": "an HTML page",
 }
-_SIGNATURE_BYTES = 64
+"""How the first line that isn't blank begins in formats other than plain text."""
 
 
 class NotTextError(Exception):
-    """The input is not plain text. The message says what it is instead."""
+    """The input is not plain text, or not valid in the encoding that it declares. The message names the cause."""
 
 
-class Decoder:
-    """An incremental converter from any supported encoding to UTF-8. It drops a Ctrl-Z that ends the text."""
+class LineSplitter:
+    """Splits a text into lines as its chunks arrive. A line is complete as soon as its CR or LF has arrived."""
 
     def __init__(self) -> None:
-        self._undecided: bytes | None = b""  # the first bytes, until the encoding is known
+        self.partial = bytearray()
+        """The line whose end has not arrived."""
+        self.count = 0
+        """How many lines have been completed."""
+        self._start: bytes | None = b""  # the first bytes, until the encoding is known
         self._decoder: codecs.IncrementalDecoder | None = None
-        self._head = b""  # the start of the decoded text
-        self._held = b""  # a Ctrl-Z with its line ending, until it is known whether the text ends there
+        self._follows_cr = False
+        self._is_text = False
 
-    def decode(self, data: bytes, final: bool = False) -> bytes:
-        """Convert the next chunk. Raises NotTextError as soon as a signature is complete."""
-        if self._undecided is not None:
-            data = self._undecided + data
-            if not final and any(mark.startswith(data) for mark in _ENCODINGS):
-                self._undecided = data
+    def feed(self, chunk: bytes) -> Iterator[bytes]:
+        """Yield the lines that a chunk completes, without their endings. An empty chunk ends the text.
+
+        Raises NotTextError, after yielding the lines before the fault.
+        """
+        try:
+            yield from self._split(self._decode(chunk))
+        except UnicodeDecodeError as error:
+            yield from self._split(error.object[: error.start].decode(error.encoding).encode())
+            encoding = error.encoding[: len("utf-16")].upper()
+            message = f"line {self.count + 1} is not valid {encoding}, which the byte-order mark declares"
+            raise NotTextError(message) from None
+        if not chunk and trim(bytes(self.partial)):
+            yield from self._split(b"\n")
+
+    def _decode(self, chunk: bytes) -> bytes:
+        """Convert a chunk to UTF-8 if the text has declared another encoding. Raises UnicodeDecodeError."""
+        data = chunk
+        if self._start is not None:
+            data, self._start = self._start + chunk, None
+            if chunk and any(mark.startswith(data) for mark in _ENCODINGS):
+                self._start = data
                 return b""
-            self._undecided = None
-            data = self._detect_encoding(data)
-        if self._decoder is not None:
-            data = self._decoder.decode(data, final).encode("utf-8", "surrogatepass")
-        if len(self._head) < _SIGNATURE_BYTES:
-            self._check_signature(data, final)
-        data = self.release() + data
-        if mark := _END_MARK.search(data, max(0, len(data) - len(b"\x1a\r\n"))):
-            data, self._held = data[: mark.start()], b"" if final else mark[0]
-        return data
+            if mark := next(filter(data.startswith, _ENCODINGS), None):
+                self._decoder = codecs.getincrementaldecoder(_ENCODINGS[mark])()
+        return self._decoder.decode(data, final=not chunk).encode() if self._decoder else data
 
-    @property
-    def holds_line_ending(self) -> bool:
-        """Whether an LF is being held back, because it follows a Ctrl-Z that may end the text."""
-        return self._held.endswith(b"\n")
+    def _split(self, data: bytes) -> list[bytes]:
+        if not data:
+            return []
+        data, self._follows_cr = data.removeprefix(b"\n") if self._follows_cr else data, data.endswith(b"\r")
+        *lines, rest = split_lines(data)
+        if lines:
+            lines[0] = b"".join((self.partial, lines[0]))
+            self.partial.clear()
+            lines = [*map(trim, lines)]
+        self.partial += rest
+        if not self._is_text and (first := next(filter(None, map(bytes.lstrip, lines)), None)):
+            _check_signature(first)
+            self._is_text = True
+        self.count += len(lines)
+        return lines
 
-    def release(self) -> bytes:
-        """Return what is being held back, as ordinary text."""
-        held, self._held = self._held, b""
-        return held
 
-    def _detect_encoding(self, data: bytes) -> bytes:
-        """Choose the decoder, and return the data without its UTF-16 or UTF-32 BOM."""
-        for mark, encoding in _ENCODINGS.items():
-            if data.startswith(mark):
-                self._decoder = codecs.getincrementaldecoder(encoding)("replace")
-                return data.removeprefix(mark)
-        return data
+def split_lines(data: bytes) -> list[bytes]:
+    """Split at each LF, CRLF and CR. The last part is what follows the last line ending, and may be empty."""
+    return data.replace(b"\r\n", b"\n").replace(b"\r", b"\n").split(b"\n")
 
-    def _check_signature(self, data: bytes, final: bool) -> None:
-        head = (self._head + data).removeprefix(BOM)
-        if head[:1].isspace():  # any amount of whitespace may precede an HTML page
-            head = b" " + head.lstrip()
-        self._head = head[:_SIGNATURE_BYTES]
-        for pattern, kind in _SIGNATURES.items():
-            if re.match(pattern, self._head + b"\n" if final else self._head):
-                raise NotTextError(f"this is {kind}; save it as plain text")
+
+def trim(line: bytes) -> bytes:
+    """Remove what saving a file may have added to a line: a byte-order mark before it, and Ctrl-Z after it."""
+    return line.removeprefix(BOM).rstrip(_CTRL_Z)
+
+
+def _check_signature(line: bytes) -> None:
+    for pattern, kind in _SIGNATURES.items():
+        if re.match(pattern, line):
+            raise NotTextError(f"this is {kind}; save it as plain text")
 
 
 def clean(data: bytes) -> bytes:
-    """Return the clean form of a whole text, in which the last line also ends in LF. Raises NotTextError."""
-    data = Decoder().decode(data, final=True)
-    if b"\n" not in data:
-        data = data.replace(b"\r", b"\n")
-    elif data.endswith(b"\r"):  # a CRLF that has lost its LF
-        data += b"\n"
-    data = data.replace(b"\r\n", b"\n")
-    data = data.removeprefix(BOM).replace(b"\n" + BOM, b"\n")
-    return data if not data or data.endswith(b"\n") else data + b"\n"
+    """Return the clean form of a whole text. Raises NotTextError."""
+    splitter = LineSplitter()
+    return b"\n".join([*splitter.feed(data), *splitter.feed(b""), b""])
 
 
 def to_text(data: bytes) -> str:
@@ -165,38 +178,22 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
 
     Raises NotTextError and OSError, including TooLargeError for a line of more than *limit* bytes.
     """
-    decoder = Decoder()
-    line = bytearray()
-    number = 1
-    while True:
-        chunk = _read_chunk(file)
-        for index, part in enumerate(decoder.decode(chunk, final=not chunk).split(b"\n")):
-            if index:  # an LF came before this part
-                yield _drain(line).removesuffix(b"\r").removeprefix(BOM) + b"\n"
-                number += 1
-            line += part
+    splitter = LineSplitter()
+    number = 0
+    while chunk := _read_chunk(file):
+        for line in splitter.feed(chunk):
+            number += 1
             if len(line) > limit:
                 raise _too_large(f"line {number}", limit, file)
-        if not chunk:
-            break
-    rest = _drain(line)
-    if number == 1:  # there is no LF at all, so lines may end in CR
-        *lines, rest = rest.split(b"\r")
-        yield from (part.removeprefix(BOM) + b"\n" for part in lines)
-    if rest := rest.removeprefix(BOM):
-        yield rest
+            yield line + b"\n"
+        if len(splitter.partial) > limit:
+            raise _too_large(f"line {number + 1}", limit, file)
+    yield from splitter.feed(b"")
 
 
 def _read_chunk(file: BinaryIO) -> bytes:
     """Read once from a buffered file. `read` would use up the end of file, which a terminal reports only once."""
     return cast(io.BufferedIOBase, file).read1(_CHUNK_BYTES)
-
-
-def _drain(buffer: bytearray) -> bytes:
-    """Empty a buffer and return its contents."""
-    data = bytes(buffer)
-    buffer.clear()
-    return data
 
 
 # -- invisible characters ----------------------------------------------------------------------------------

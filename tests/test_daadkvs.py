@@ -107,7 +107,7 @@ def test_large_binary_value() -> None:
 @pytest.mark.long
 def test_ordinary_commands_stay_lines(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
-    for key, value in (("k", "two  words"), ("\x1ck\xa0", "\xa0v\f"), ("\rk", "a\rb"), ("{", "#")):
+    for key, value in (("k", "two  words"), ("\x1ck\xa0", "\xa0v\f"), ("\x1ak", "a\x1ab"), ("{", "#")):
         assert daadkvs_run.put(5, key, value).command == f"put 5 {key} {value}"
         assert daadkvs_run.get(5, key).command == f"get 5 {key}"
 
@@ -260,11 +260,14 @@ def test_script_however_it_was_saved() -> None:
         for encoding, line_ending, end in product(("utf-8-sig", "utf-16", "utf-32"), ("\r", "\r\n"), ("", "\x1a")):
             answers = run.script((text.replace("\n", line_ending) + end).encode(encoding))
             assert [answer.value for answer in answers] == [None, None, "grün"]
-        with pytest.raises(DaadkvsError, match=r"^lines end in CR alone"):
-            run.script("put 5 k a\rb\rget 5 k")
-        run.script("put 5 k a\rb")
-        run.put(5, "l", "a\rget 5 k")
-        assert run.store(0) == {"k": "a\rb", "l": "a\rget 5 k"}
+        with pytest.raises(DaadkvsError, match=r"^line 2 is not valid UTF-16"):
+            run.script("put 5 k cut\nget 5 k".encode("utf-16")[:-1])
+        with pytest.raises(DaadkvsError, match=r"^this is not one command"):
+            run.command("put 5 k a\rget 5 k")
+        assert run.script("") == []
+        run.put(5, "l\rm", "a\rget 5 k")
+        run.put(5, "z", "a\x1a")
+        assert run.store(0) == {"k": "grün", "l\rm": "a\rget 5 k", "z": "a\x1a"}
 
 
 @pytest.mark.long

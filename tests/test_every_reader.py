@@ -50,6 +50,7 @@ get 005 colour
 
 SAVED = {
     "CRLF without the last LF": ("\ufeff" + RESPELLED).replace("\n", "\r\n").removesuffix("\n").encode(),
+    "CR alone and a last LF": RESPELLED.replace("\n", "\r").removesuffix("\r").encode() + b"\n",
     "UTF-16 with CR alone and Ctrl-Z": (RESPELLED.replace("\n", "\r") + "\x1a").encode("utf-16"),
 }
 
@@ -205,5 +206,5 @@ def test_pasted_lines_are_read_like_a_script(tmp_path):
 
     with Terminal(tmp_path, stdout=tmp_path / "out", stderr=tmp_path / "err") as terminal:
         terminal.until_prompt()
-        status = terminal.end(paste(RESPELLED.replace("\ufeff", "") + "\xa0exit\n") + "\r")
+        status = terminal.end(paste(RESPELLED + "\xa0exit\x1a\n") + "\r")
     assert (status, (tmp_path / "err").read_text(), (tmp_path / "out").read_text("utf-8")) == (0, "", PRINTED)

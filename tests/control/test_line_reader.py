@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import threading
 from collections.abc import Iterable
@@ -11,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from control import grammar, line_reader
-from formats.text import clean
+from formats.text import NotTextError, clean
 
 
 def rest_of(reader: line_reader.LineReader) -> list[bytes | None]:
@@ -48,12 +49,14 @@ def lines_of(chunks: Iterable[bytes]) -> list[bytes | None]:
         (b"a\r\nb\r\n", [b"a", b"b"]),
         (b"a\nb", [b"a", b"b"]),
         (b"a\r\nb\r", [b"a", b"b"]),
-        (b"a\r\nb\r\r", [b"a", b"b\r"]),
+        (b"a\r\nb\r\r", [b"a", b"b", b""]),
         (b"a\r\n\r", [b"a", b""]),
         (b"\n\n", [b"", b""]),
         (b"\r\n\n\r\n", [b"", b"", b""]),
-        (b"a\r\r\n", [b"a\r"]),
-        (b"a\rb\n", [b"a\rb"]),
+        (b"a\r\r\n", [b"a", b""]),
+        (b"# a\rb\n", [b"# a", b"b"]),
+        (b"a\x1a\nb\x1ac\x1a\x1a", [b"a", b"b\x1ac"]),
+        (b"a\n\x1a", [b"a"]),
         (b"a\x0bb\x0cc\x85\xe2\x80\xa8\n\x00\n", [b"a\x0bb\x0cc\x85\xe2\x80\xa8", b"\x00"]),
         (b"\xff\n", [b"\xff"]),
     ],
@@ -69,9 +72,9 @@ def test_line_endings(data: bytes, lines: list[bytes]) -> None:
         (b"a\nput 5 price 12", [b"a"]),
         (b"put 5 price 12", []),
         (b"a\nb\n", [b"a", b"b"]),
-        (b"a\r\nb\r", [b"a"]),
-        (b"a\nb\x1a\n", [b"a", b"b\x1a"]),
-        (b"get 5 price\rput 5 price 12", []),
+        (b"a\r\nb\r", [b"a", b"b"]),
+        (b"a\nb\x1a\n", [b"a", b"b"]),
+        (b"get 5 price\rput 5 price 12", [b"get 5 price"]),
         ("a\nput 5 price 12".encode("utf-16")[:-1], [b"a"]),
     ],
 )
@@ -90,7 +93,7 @@ def test_read_error_drops_the_unfinished_line(tmp_path, data, lines):
 
 def test_any_chunk_size(monkeypatch: pytest.MonkeyPatch) -> None:
     data = b"put 1 k v\r\n\n# x\nget 1 k\r\r\nlast"
-    expected = [b"put 1 k v", b"", b"# x", b"get 1 k\r", b"last"]
+    expected = [b"put 1 k v", b"", b"# x", b"get 1 k", b"", b"last"]
     for read_bytes in (*range(1, len(data) + 1), line_reader.READ_BYTES):
         monkeypatch.setattr(line_reader, "READ_BYTES", read_bytes)
         assert lines_of([data]) == expected
@@ -114,19 +117,39 @@ def test_line_arrives_before_eof() -> None:
     os.close(reader)
 
 
-def test_ctrl_z_ends_only_the_last_line() -> None:
-    assert lines_of([b"a\x1a\n", b"b\x1a", b"\n", b"c\x1a\r", b"\n"]) == [b"a\x1a", b"b\x1a", b"c"]
-
-
-def test_line_with_ctrl_z_arrives_before_eof() -> None:
-    """A harness may send a key that ends in Ctrl-Z, and wait for the answer."""
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("ending", ["\n", "\r\n", "\r", "\x1a\n"])
+def test_line_is_ready_at_once(ending, encoding):
+    """A harness waits for the answer to its line, and sends nothing meanwhile."""
     reader, writer = os.pipe()
     try:
-        os.write(writer, b"get 5 k\x1a\n")
-        assert line_reader.LineReader(reader).next() == b"get 5 k\x1a"
+        os.write(writer, f"get 5 k{ending}".encode(encoding))
+        lines = line_reader.LineReader(reader)
+        assert lines.ready() and lines.next() == b"get 5 k"
     finally:
         os.close(reader)
         os.close(writer)
+
+
+@pytest.mark.parametrize("read_bytes", [1, 3, 4096])
+@pytest.mark.parametrize(
+    ("data", "encoding"),
+    [
+        ("a\nb\nprice 1000".encode("utf-16")[:-3], "UTF-16"),
+        ("a\nb\nc\ud83d\nd\n".encode("utf-16", "surrogatepass"), "UTF-16"),
+        ("a\rb\r".encode("utf-32") + b"\xff" * 4, "UTF-32"),
+    ],
+    ids=["cut", "half a pair", "no character"],
+)
+def test_invalid_encoding_ends_the_script(tmp_path, monkeypatch, data, encoding, read_bytes):
+    monkeypatch.setattr(line_reader, "READ_BYTES", read_bytes)
+    (tmp_path / "script").write_bytes(data)
+    with open(tmp_path / "script", "rb") as script:
+        reader = line_reader.LineReader(script.fileno())
+        assert rest_of(reader) == [b"a", b"b"]
+    assert reader.failure.startswith(f"line 3 is not valid {encoding}")
+    with pytest.raises(NotTextError, match="line 3"):
+        clean(data)
 
 
 def test_only_complete_lines_are_ready() -> None:
@@ -153,7 +176,7 @@ def test_oversized_line_is_skipped(monkeypatch: pytest.MonkeyPatch, read_bytes: 
     monkeypatch.setattr(grammar, "MAX_LINE", 10)
     monkeypatch.setattr(line_reader, "READ_BYTES", read_bytes)
     longest = b"x" * 10
-    for long in (b"y" * 12, b"y" * 100):
+    for long in (b"y" * 11, b"y" * 100):
         assert lines_of([longest + b"\n" + long + b"\nafter\n"]) == [longest, None, b"after"]
         assert lines_of([longest + b"\r\n" + long + b"\r\nafter"]) == [longest, None, b"after"]
         assert lines_of([long + b"\n" + long + b"\n\n" + longest]) == [None, None, b"", longest]
@@ -163,12 +186,11 @@ def test_oversized_line_is_skipped(monkeypatch: pytest.MonkeyPatch, read_bytes: 
 @pytest.mark.long
 @given(data=st.lists(st.sampled_from([b"a", b"\n", b"\r", b"\r\n", b"b" * 9]), max_size=30).map(b"".join))
 @pytest.mark.parametrize("read_bytes", [1, 5, 4096])
-def test_agrees_with_split(read_bytes: int, data: bytes) -> None:
+def test_agrees_with_universal_newlines(read_bytes: int, data: bytes) -> None:
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(line_reader, "READ_BYTES", read_bytes)
-        read = lines_of([b"\n" + data])  # without any LF, a CR ends a line
-    *whole, rest = (b"\n" + data).split(b"\n")
-    assert read == [line.removesuffix(b"\r") for line in whole + ([rest] if rest else [])]
+        read = lines_of([data])
+    assert read == [line.removesuffix("\n").encode() for line in io.StringIO(data.decode(), newline=None)]
 
 
 @pytest.mark.long
@@ -182,6 +204,4 @@ def test_oversized_lines_leave_others_intact(data: bytes) -> None:
     lines = [line.removesuffix(b"\r") for line in whole] + ([rest] if rest else [])
     assert len(read) == len(lines)
     for got, line in zip(read, lines, strict=True):
-        assert got == line if len(line) <= 6 else got is None or len(got) > 6, (
-            "the parser rejects a line that is one byte over"
-        )
+        assert got == (line if len(line) <= 6 else None)

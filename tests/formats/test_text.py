@@ -22,12 +22,12 @@ def test_bom_at_line_start() -> None:
 def test_chunked_decoding(data: bytes, cuts: list[int]) -> None:
     offsets = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
     try:
-        whole = text.Decoder().decode(data, final=True)
+        whole = text.clean(data)
     except text.NotTextError:
         return
-    decoder = text.Decoder()
-    chunks = [decoder.decode(data[start:end]) for start, end in pairwise(offsets)]
-    assert b"".join(chunks) + decoder.decode(b"", final=True) == whole
+    splitter = text.LineSplitter()
+    chunks = [*(data[start:end] for start, end in pairwise(offsets)), b""]
+    assert b"".join(line + b"\n" for chunk in chunks for line in splitter.feed(chunk)) == whole
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,8 @@ def mixed_script(random: Random, count: int) -> tuple[bytes, bytes, list[int]]:
         key = b"k%d" % random.randrange(50)
         good = random.choice((b"put 7 %s %d" % (key, len(lines)), b"get 12 " + key, b"put 12 %s x" % key))
         line = good if random.random() < 0.4 else fuzz.random_line(random)
-        meant = fuzz.reference_parse(line.removesuffix(b"\r"))
+        line = line.replace(b"\r", b"")
+        meant = fuzz.reference_parse(line.rstrip(b"\x1a"))
         if isinstance(meant, grammar.Command) and not (meant.name in ("put", "get") and meant.ids[0] in (7, 12)):
             continue  # whether it fails would depend on the cluster's state
         lines.append(line)

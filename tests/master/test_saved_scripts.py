@@ -37,6 +37,7 @@ SAVED = {
     "in UTF-32": CLEAN.encode("utf-32"),
     "with CRLF": CLEAN.replace("\n", "\r\n").encode(),
     "with CR alone": CLEAN.replace("\n", "\r").encode(),
+    "with CR alone and a last LF": CLEAN.rstrip().replace("\n", "\r").encode() + b"\n",
     "with a mark and CR alone": (MARK + CLEAN).replace("\n", "\r").encode(),
     "with Ctrl-Z": CLEAN.encode() + b"\x1a",
     "with Ctrl-Z and CRLF": CLEAN.encode() + b"\x1a\r\n",
@@ -114,7 +115,7 @@ def test_all_saved_forms_combine(source: str, read_bytes: int, tmp_path: Path, m
     assert steps and all(step.command for step in steps)
     for saved in saved_forms(source):
         assert read_script(saved, tmp_path / "script") == (steps, ""), saved
-        assert text.clean(saved) == clean
+        assert text.clean(saved).rstrip(b"\n") == clean.rstrip(b"\n")
         assert b"".join(text.lines_of(io.BytesIO(saved))).rstrip(b"\n") == clean.rstrip(b"\n")
 
 

@@ -101,13 +101,13 @@ def test_crlf_and_unterminated_line() -> None:
 
 
 @pytest.mark.parametrize("padding", ["", PADDING], ids=["alone", "batched"])
-def test_carriage_return_in_value(padding: str) -> None:
-    assert run(f"{padding}{PAIR}put 5 k a\rb\r\r\nget 5 k\n").stdout == b"k:a\rb\r\n"
+def test_carriage_return_ends_a_line(padding: str) -> None:
+    assert run(f"{padding}{PAIR}put 5 k a\rget 5 k\r\r\nget 5 k\n") == Result(b"k:a\nk:a\n", "", 0)
 
 
 @pytest.mark.parametrize("padding", ["", PADDING], ids=["alone", "batched"])
 def test_binary_keys_and_values(padding: str) -> None:
-    value = bytes(set(range(256)) - {10, 13, 32, 9}) + b" \t\r " + b"\0\xff\xfe."
+    value = bytes(set(range(256)) - {10, 13, 32, 9}) + b" \t " + b"\0\xff\xfe."
     result = run((padding + PAIR).encode() + b"put 5 \xff\x00:k " + value + b"\nget 5 \xff\x00:k\nprintStore 0\n")
     assert_silent(result)
     assert result.stdout == 2 * (b"\xff\x00:k:" + value + b"\n")
@@ -115,7 +115,7 @@ def test_binary_keys_and_values(padding: str) -> None:
 
 @pytest.mark.long
 def test_binary_errors_are_one_line() -> None:
-    junk = bytes(set(range(256)) - {10})
+    junk = bytes(set(range(256)) - {10, 13})
     script = PAIR.encode() + junk + b"\nput 5 " + junk + b"\njoinServer \x1b[2J\x85\xe2\x80\xa8\n" + b"z" * 100_000
     result = run(script)
     assert result.stdout == b""

@@ -65,10 +65,8 @@ _GRAMMAR = {name: _pattern(name, words) for name, words in _FORMS.items()}
 
 _NOTHING = re.compile(f"{_BLANK}*(#.*)?", re.DOTALL)
 
-_BEGINNING = re.compile(f"{_BLANK}*({'|'.join(_FORMS)})({_BLANK}|$)", re.IGNORECASE | re.ASCII)
-
 _OTHER_FILES = re.compile(
-    rb"\xff\xfe|\xfe\xff|\0\0\xfe\xff|\{\\rtf|PK\x03\x04|\xd0\xcf\x11\xe0|\x1f\x8b|%PDF-|\s*<(!doctype\s+html|html\b)",
+    rb"\xff\xfe|\xfe\xff|\0\0\xfe\xff|\s*(\{\\rtf|PK\x03\x04|\xd0\xcf\x11\xe0|\x1f\x8b|%PDF-|<(!doctype|html)\b)",
     re.IGNORECASE,
 )
 """Signatures of other encodings and binary formats, which this fuzzer skips."""
@@ -101,29 +99,13 @@ def reference_parse(line: bytes) -> ParseResult:
 def reference_parse_stream(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
     """Parse a stream with the reference grammar into (line number, command or ERROR) pairs."""
     found = []
-    for number, (raw, line) in enumerate(_lines(stream), 1):
+    for number, line in enumerate(re.split(rb"\r\n|\r|\n", stream), 1):
+        line = line.removeprefix(_BOM).rstrip(b"\x1a")
         # The reader discards an overlong line, so it is an error even if it is a comment.
-        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else reference_parse(line.removeprefix(_BOM))
+        meant = ERROR if len(line) > grammar.MAX_LINE else reference_parse(line)
         if meant is not None:
             found.append((number, meant))
     return found
-
-
-def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
-    """Split a stream into lines, each with and without its trailing CR.
-
-    A script with CR line endings is rejected (the result is empty) if a line is not a command, a comment or blank.
-    """
-    *whole, last = re.sub(rb"\x1a\r?\n?\Z", b"", stream).split(b"\n")
-    if whole or len(last) > grammar.MAX_LINE + 1:
-        return [(line, line.removesuffix(b"\r")) for line in (*whole, last)]
-    last = last.removesuffix(b"\r")
-    parts = last.split(b"\r")
-    texts = [part.removeprefix(_BOM).decode("utf-8", "surrogateescape") for part in parts]
-    if not any(map(_BEGINNING.match, texts[1:])):
-        return [(last, last)]
-    are_all = all(_BEGINNING.match(text) or _NOTHING.fullmatch(text) for text in texts)
-    return [(part, part) for part in parts] if are_all else []
 
 
 # -- what the master makes of it ----------------------------------------------------------------------------

@@ -38,7 +38,7 @@ BAD_LINES = (
     b"status",
     b"exit",
     b"\xff\xfe\x00",
-    b"joinServer 1\r2",
+    b"joinServer 1\v2",
 )
 
 IDLE_LINES = (b"", b"   \t ", b"# a comment", b"  # joinServer 3", b"#")
@@ -64,7 +64,7 @@ class Writer:
             spelled += text + self.random.choice(blank)
         if spelled.startswith(b"put"):
             self.puts += 1
-            filling = self.random.choice((b"",) * 9 + (b" x  y", b"\0\t\xff", b":", b"\r.", b" x" * 2000))
+            filling = self.random.choice((b"",) * 9 + (b" x  y", b"\0\t\xff", b":", b"\f.", b" x" * 2000))
             spelled += b"v%d" % self.puts + filling
         else:
             spelled = spelled.rstrip()
