@@ -89,6 +89,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         parser.error("--gradebook needs --class and --submissions")
     if options.column and not options.gradebook:
         parser.error("--column needs --gradebook")
+    if options.roster:
+        need("charset_normalizer", "requirements-grading.txt")
     if options.junit:
         need("junitparser", "requirements-grading.txt")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that cleanup runs

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import csv
 import io
+import math
 import re
 import unicodedata
 from collections import defaultdict
@@ -90,7 +91,7 @@ def read_roster(path: Path) -> Roster:
     """Read a class list in any common encoding and with any common delimiter. Raises RosterError."""
     try:
         raw = read_file(path, _MAX_BYTES)
-        text = _decode(clean(raw))
+        text = _decode(raw)
         if text.count("\n") > _MAX_ROWS:
             raise RosterError(f"{path}: it has more than {_MAX_ROWS:,} lines")
         csv.field_size_limit(_MAX_BYTES)  # A worksheet includes each student's online text.
@@ -101,7 +102,9 @@ def read_roster(path: Path) -> Roster:
     except OSError as error:
         raise RosterError(f"{path}: {error.strerror}") from error
     except NotTextError as error:
-        raise RosterError(f"{path}: it is not a CSV file; export the class list as CSV") from error
+        raise RosterError(
+            f"{path}: it is not text in UTF-8, UTF-16 or Windows-1252; export the class list as CSV"
+        ) from error
     except csv.Error as error:
         raise RosterError(f"{path}: it is not valid CSV: {error}") from error
     raise RosterError(
@@ -116,10 +119,14 @@ def normalise(text: str) -> str:
 
 
 def _decode(data: bytes) -> str:
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace")  # Excel's "CSV" on Windows
+    """Return the clean form of a spreadsheet's text. Raises NotTextError."""
+    from charset_normalizer import from_bytes  # Grading without a class list doesn't need the package.
+
+    # Names from many languages look like noise to the library, so its scores count for nothing here.
+    matches = from_bytes(data, cp_isolation=["utf_8", "utf_16", "cp1252"], threshold=math.inf)
+    if not matches:
+        raise NotTextError
+    return clean(str(min(matches, key=lambda match: match.encoding == "cp1252")).encode()).decode()
 
 
 def _rows(text: str, delimiter: str) -> Iterator[list[str]]:

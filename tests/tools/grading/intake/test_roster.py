@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import (
     CORRECT,
@@ -94,6 +95,14 @@ def test_team_with_two_spellings_needs_attention(tests: Path, tmp_path: Path) ->
     hand_in(tmp_path, {"class.csv": "name,submission\nAnn,al\nAl,AL\n", "al.py": CORRECT})
     stdout = grade(tests, "--submissions", tmp_path / "al.py", "--class", tmp_path / "class.csv").stdout
     assert stdout.count("1 of 1 points") == stdout.count("AL and al in the class list were taken for one team's") == 2
+
+
+@pytest.mark.parametrize(
+    ("names", "encoding"), [(["Иван", "José"], "utf-8"), (["Œ – €", "Ångström ü ö ä ß é è ê ë"], "cp1252")]
+)
+def test_names_that_look_like_noise(tmp_path: Path, names: list[str], encoding: str) -> None:
+    content = "submission,name\r\na,{}\r\nb,{}\r\n".format(*names).encode(encoding)
+    assert [name for name, _ in matches(tmp_path, content)] == names
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])

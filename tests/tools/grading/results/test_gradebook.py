@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import (
     CORRECT,

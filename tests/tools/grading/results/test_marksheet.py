@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.cases import case
 
