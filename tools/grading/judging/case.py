@@ -50,7 +50,7 @@ class Case:
 
     name: str
     script: tuple[bytes, ...]
-    """The lines that a program receives, without line endings."""
+    """The lines that a program receives, without line endings. Commands are in their plain form."""
     numbers: tuple[int, ...]
     """Their line numbers in the file."""
     commands: Mapping[int, Command]

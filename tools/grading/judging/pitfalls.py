@@ -1,35 +1,32 @@
-"""Finding the lines of a test that may cost a correct program points, whichever check is used."""
+"""Finding the lines of a script that would cost even Daadkvs points."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from formats.text import printable
-from tools.grading.judging.case import Case
+from tools.grading.judging.case import Case, Line
 from tools.grading.judging.output import with_keys
 
-_CONSEQUENCE = "so a correct program may fail this test"
 
-
-def find_pitfalls(case: Case) -> Iterator[str]:
-    """Describe the first line with each kind of pitfall."""
-    for found in (_unusual_spellings(case), _ambiguous_answers(case)):
-        if pitfall := next(found, ""):
-            yield f"{pitfall}, {_CONSEQUENCE}"
-
-
-def _unusual_spellings(case: Case) -> Iterator[str]:
-    for number, line in zip(case.numbers, case.script, strict=True):
-        if (command := case.commands.get(number)) and line != command.line:
-            yield f"line {number} is sent as written, '{printable(line)}', and not as '{printable(command.line)}'"
-
-
-def _ambiguous_answers(case: Case) -> Iterator[str]:
+def find_ambiguity(case: Case) -> str:
+    """Describe the first correct answer that the grader would take for one about another key, or return ""."""
     longest = max(map(len, case.keys), default=0)
-    for number, command in case.commands.items():
-        if command.name == "put":
-            answer = command.key + b":" + command.value
-            [(key, _)], _ = with_keys([answer[: longest + 1]], case.keys)
-            if key != command.key:
-                problem = f"the grader takes '{printable(answer)}' for an answer about the key '{printable(key)}'"
-                yield f"line {number} ({printable(command.line)}) is ambiguous: {problem}"
+    for number, (key, answer) in _possible_answers(case):
+        [(other, _)], _ = with_keys([answer[: longest + 1]], case.keys)
+        if other != key:
+            keys = f"'{printable(key)}' and '{printable(other)}'"
+            return f"line {number} is ambiguous: the answer '{printable(answer)}' fits both keys {keys}; rename one"
+    return ""
+
+
+def _possible_answers(case: Case) -> Iterator[tuple[int, Line]]:
+    """Yield each line that a correct program may print, with the number of a script line that leads to it."""
+    if case.settings.check == "outputs":
+        for question, lines in zip(case.questions, case.allowed.lines, strict=True):
+            yield from ((question.line, (key, line)) for key, correct in lines.items() for line in correct if line)
+        return
+    last_asked = {question.key: question.line for question in case.questions}  # A printStore has no key.
+    for number, (name, _, key, value) in case.commands.items():
+        if name == "put" and number < max(last_asked.get(key, 0), last_asked.get(None, 0)):
+            yield number, (key, key + b":" + value)

@@ -13,8 +13,6 @@ import errno
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import reduce
-from operator import or_
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
@@ -25,8 +23,8 @@ from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
 from tools.grading.judging.expected import GUARANTEES_ADVICE, ExpectationError, allowed_by_output, allowed_by_plan
-from tools.grading.judging.header import ignored, read_header
-from tools.grading.judging.pitfalls import find_pitfalls
+from tools.grading.judging.header import read_header
+from tools.grading.judging.pitfalls import find_ambiguity
 from tools.grading.judging.script_rules import first_problem
 from tools.grading.judging.settings import (
     MAX_SETTINGS_BYTES,
@@ -149,7 +147,7 @@ def _has_commands(path: Path) -> bool:
 def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any] | None = None) -> Suite:
     """Read a folder's tests, or *only* the named ones. *overrides* take precedence over all other settings.
 
-    Raises SuiteError if there is no usable test.
+    Raises SuiteError if there is no usable test, or if a name fits no test: its settings may be meant to hide another.
     """
     files, problems = _find_files(folder)
     given = read_settings(folder)
@@ -157,8 +155,8 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     cases: dict[str, Case] = {}
     warnings: list[str] = []
     known = {*files, *(output for outputs in files.values() for output in outputs)}
-    unknown = sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files})
-    problems += [f"{folder}: there is no test {name!r}" for name in unknown]
+    if unknown := sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files}):
+        raise SuiteError("\n".join(f"{folder}: there is no test {name!r}" for name in unknown))
     for path, outputs in files.items():
         name = normalize_name(path.stem)
         if only and name not in only:
@@ -174,11 +172,9 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
             warnings.append(f"{path}: the script has no commands, so it was skipped")
             continue
         cases[name] = case
-        warnings += case.header_warnings
         accepts_any_design = case.settings.check == "guarantees" or case.overrides_guarantees
         if accepts_any_design and (problem := first_problem(case.commands)):
             warnings.append(f"{path}: {problem}")
-        warnings += (f"{path}: {pitfall}" for pitfall in find_pitfalls(case))
     unused = [path for path in _entries(folder) if path not in known and _looks_like_output(path, cases)]
     warnings += map(describe_unused_output, unused)
     if not cases:
@@ -227,32 +223,18 @@ def read_settings(folder: Path) -> SettingsFile:
 def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, overrides: Mapping[str, Any]) -> Case:
     """Read one script and its expected output, if it has one. Raises SuiteError."""
     name = normalize_name(path.stem)
-
-    def build(header: Mapping[str, Any]) -> Case:
-        return _with_output(name, lines, given.for_test(name, header).changed(overrides), outputs)
-
     try:
         if len(outputs) > 1:
             raise ExpectationError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
         lines = _read_lines(path)
-        required, optional, warnings = read_header(lines)
-        try:
-            case = build(reduce(or_, optional.values(), required))
-        except ExpectationError:  # An optional setting must not cost the test.
-            if not optional:
-                raise
-            case = build(required)
-            for number, settings in optional.items():
-                try:
-                    case = build(required | settings)
-                    required |= settings
-                except ExpectationError as error:
-                    warnings.append(ignored(number, lines, f"with it, {error}"))
+        case = _with_output(name, lines, given.for_test(name, read_header(lines)).changed(overrides), outputs)
+        if ambiguity := find_ambiguity(case):
+            raise ExpectationError(ambiguity)
     except OSError as error:
         raise SuiteError(f"{error.filename or path}: {error.strerror}") from error
     except (SettingError, ExpectationError, NotTextError, UnsupportedCommandError) as error:
         raise SuiteError(f"{path}: {error}") from error
-    return replace(case, header_warnings=tuple(f"{path}: {warning}" for warning in warnings))
+    return case
 
 
 def _with_output(name: str, lines: Sequence[bytes], settings: CaseSettings, outputs: Sequence[Path]) -> Case:
@@ -285,12 +267,11 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     """Build a case from the lines of a script. Raises ExpectationError if the script can't be used as a test."""
     if settings.check == "guarantees" and len(lines) > MAX_GUARANTEE_LINES:
         raise ExpectationError(f"the guarantees can be checked for at most {MAX_GUARANTEE_LINES:,} lines")
-    sent = b"".join(line + b"\n" for line in lines)
-    received = clean(sent).split(b"\n")[:-1]  # A line that ended in CR CR LF now ends in CR LF, which is valid.
+    # A line that is invalid in the file may be valid when it is read again, if it began with two byte-order marks.
+    received = clean(b"".join(line + b"\n" for line in lines)).split(b"\n")[:-1] if settings.errors else lines
     parsed, errors = _parse_script(received)
-    if not settings.errors and received != lines:  # The master would reject such a line of the file.
-        errors |= _parse_script(lines)[1]
-    plan = make_plan(sent)
+    sent = [parsed[number].line if number in parsed else line for number, line in enumerate(lines, 1)]
+    plan = make_plan(b"".join(line + b"\n" for line in sent))
     errors = dict.fromkeys(plan.errors, "it can't be executed") | errors
     if errors and not settings.errors:
         line = min(errors)
@@ -298,7 +279,7 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     commands = {number: command for number, command in parsed.items() if number not in errors}
     numbers = tuple(range(1, len(lines) + 1) if settings.comments else sorted({*commands, *errors}))
     questions = tuple(
-        Question(number, index, received[number - 1].strip(b" \t"), commands[number].key or None)
+        Question(number, index, sent[number - 1], commands[number].key or None)
         for index, number in enumerate(numbers)
         if number in commands and _is_question(commands[number])
     )
@@ -308,7 +289,7 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
         allowed = Allowed.only({} for _ in questions)
     else:
         allowed = allowed_by_plan(plan, any_order=settings.conflicts != "last put")
-    script = tuple(lines[number - 1] for number in numbers)
+    script = tuple(sent[number - 1] for number in numbers)
     return Case(name, script, numbers, commands, questions, frozenset(keys), allowed, settings)
 
 

@@ -1,9 +1,8 @@
-"""The warnings about tests that a correct program may fail, whatever their `check` is."""
+"""No test fails a correct program because of how it is written, whatever its `check` is."""
 
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
 import pytest
 from support.command_pairs import GRADER_RULE, copy_command_files, fail_rule
@@ -15,51 +14,45 @@ from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_suite
 JOINS = "joinServer 0\njoinClient 5 0\n"
 
 
-def warnings(folder, script, check="outputs"):
+both_checks = pytest.mark.parametrize("check", ["outputs", "guarantees"])
+
+
+def read(folder, script, check):
     hand_in(folder, {"one.txt": JOINS + script, "tests.toml": f"[defaults]\nerrors = true\ncheck = '{check}'"})
-    return [warning.removeprefix(f"{folder}/one.txt: ") for warning in read_suite(folder).warnings]
+    return read_suite(folder)
 
 
-@pytest.mark.parametrize("check", ["outputs", "guarantees"])
-@pytest.mark.parametrize("line", ["get  5 a", "get\t5 a", " get 5 a", "get 5 a ", "Get 5 a", "get 05 a", "get 5 a\r\r"])
-def test_spelling(line, check, tmp_path):
-    (warning,) = warnings(tmp_path, f"put 5 a b\n{line}\n{line}\n", check)
-    assert warning.startswith("line 4 ") and "'get 5 a'" in warning
-    assert read_suite(tmp_path).cases[0].script[-1].decode() == line.removesuffix("\r")
+@both_checks
+def test_commands_are_sent_in_their_plain_form(check, tmp_path):
+    gets = ["get  5 a", "get\t5 a", " get 5 a", "get 5 a ", "Get 5 a", "get 05 a", "get\xa05 a"]
+    (case,) = read(tmp_path, "\n".join(["put   5  a  b  \tc ", *gets, "put  5"]), check).cases
+    assert case.script[2:] == (b"put 5 a b  \tc", *[b"get 5 a"] * len(gets), b"put  5")
 
 
-def test_colon_in_a_key(tmp_path):
-    script = "put 5 user:1 ann\nput 5 user 1:bob\nput 5 user 1:cat\nget 5 user\n"
-    (warning,) = warnings(tmp_path, script)
-    assert warning.startswith("line 4 ") and "'user:1'" in warning
-    assert warning in warnings(tmp_path, script, "guarantees")
-    hand_in(tmp_path, {"one.out": "user:1:cat\n"})
-    with pytest.raises(SuiteError, match="doesn't match the script"):
-        warnings(tmp_path, script)
+@both_checks
+@pytest.mark.parametrize("question", ["get 5 user", "printStore 0"])
+def test_answer_that_fits_two_keys(question, check, tmp_path):
+    with pytest.raises(SuiteError, match="'user:1:bob' fits both keys 'user' and 'user:1'"):
+        read(tmp_path, f"put 5 user:1 ann\nput 5 user 1:bob\n{question}\n", check)
 
 
+@both_checks
 @pytest.mark.parametrize(
     "script",
     [
-        "\ufeffput 5 a b\r\n  # a note\n \nget 5 a\r",
-        "put 5 a b  \tc\n",
-        "Get  7 a\nput  5\n",
-        "put 5 user:1 ann\nput 5 user:2 1:bob\nput 5 user 1\nput 5 user 3:cat\n",
+        "put 5 user:1 ann\nput 5 user:2 1:bob\nput 5 user 1\nput 5 user 3:cat\nprintStore 0\n",
+        "get 5 user\nput 5 user:1 ann\nput 5 user 1:bob\nget 5 user:1\n",
     ],
-    ids=["cleaned", "inside a value", "errors", "colons"],
+    ids=["fits one key", "never printed"],
 )
-def test_no_warning(script, tmp_path):
-    assert warnings(tmp_path, script) == []
+def test_harmless_colons(script, check, tmp_path):
+    assert read(tmp_path, script, check).problems == ()
 
 
 def test_bundled_suites(tmp_path):
     assert read_suite(ASSIGNMENT / "tests").warnings == read_suite(ASSIGNMENT / "durability").warnings == ()
-    expected = ["lines-a-value-keeps-inner-whitespace", "lines-comments-and-whitespace", "lines-that-end-in-crlf"]
-    found = read_suite(copy_command_files(tmp_path)).warnings
-    warned = [Path(warning.partition(": ")[0]).stem for warning in found]
-    if unexpected := [warning for warning, name in zip(found, warned, strict=True) if name not in expected]:
-        fail_rule(GRADER_RULE, "\n".join(unexpected), tmp_path)
-    assert warned == expected
+    if warnings := read_suite(copy_command_files(tmp_path)).warnings:
+        fail_rule(GRADER_RULE, "\n".join(warnings), tmp_path)
 
 
 @pytest.mark.long
