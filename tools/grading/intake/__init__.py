@@ -4,7 +4,7 @@ downloads, platforms             split Canvas and Moodle downloads into submissi
 roster, owners                   read a class list, and decide whose each submission is
 submissions                      copies and builds a submission
 archives, locator                unpack it and find its program
-uploads                          restores executable bits, and removes the metadata of macOS
+uploads                          restores executable bits and line endings, and removes the metadata of macOS
 interpreters                     chooses its Python and packages
 cmake_builds, launchers          plan the build of a CMake project in `test`
 """

@@ -26,6 +26,7 @@ _SUFFIX = re.compile(r"\.(zip|tar|tgz|tar\.(gz|bz2|xz)|rar|7z)$", re.IGNORECASE)
 
 _ZIP_UTF8_FLAG = 0x800
 _MAX_LINK_BYTES = 4096
+_MAX_PADDING_BYTES = 16 << 20
 
 
 class ArchiveError(Exception):
@@ -104,7 +105,9 @@ def _members(archive: Path) -> Iterator[_Member]:
     """Read an archive according to its content, since students rename them."""
     if tarfile.is_tarfile(archive):
         return _tar_members(archive)
-    if zipfile.is_zipfile(archive):
+    with archive.open("rb") as file:
+        starts_like_zip = file.read(2) == b"PK"
+    if (starts_like_zip or is_zip(archive)) and zipfile.is_zipfile(archive):  # A damaged tar may end in a zip file.
         return _zip_members(archive)
     raise ArchiveError("it is not a valid zip or tar archive")
 
@@ -120,6 +123,21 @@ def _tar_members(path: Path) -> Iterator[_Member]:
             elif info.isfile() or (info.islnk() and info.linkname in sizes):
                 sizes[info.name] = sizes[info.linkname] if info.islnk() else info.size
                 yield _Member(info.name, sizes[info.name], info.mode, archive.extractfile(info))
+        _check_end(archive)
+
+
+def _check_end(archive: tarfile.TarFile) -> None:
+    """Raise an exception unless only zeros follow the last member.
+
+    `tarfile` takes a damaged or missing header for the end, and a decompressor verifies its checksum only at the end.
+    """
+    assert archive.fileobj
+    archive.fileobj.seek(archive.offset)
+    padding = archive.fileobj.read(_MAX_PADDING_BYTES)
+    if len(padding) < tarfile.BLOCKSIZE:
+        raise ArchiveError("it is truncated")
+    if padding.strip(b"\0") or len(padding) == _MAX_PADDING_BYTES:
+        raise ArchiveError(f"the header at byte {archive.offset} is damaged")
 
 
 def _zip_members(path: Path) -> Iterator[_Member]:

@@ -1,7 +1,8 @@
 """Turns the paths given to --submissions into named submissions, splitting Canvas and Moodle bulk downloads.
 
 platforms.py parses the names of their entries. When a student uploads a file name for the second time, Canvas renames
-`master.py` to `master-1.py`.
+`master.py` to `master-1.py`. But the number may also be the student's own, so a file keeps both names where that is
+harmless, and only its own if another file refers to it.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, shortage
 
 _UPLOAD_NUMBER = re.compile(r"(?<=.)-(\d{1,2}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})(?=(\.[A-Za-z]\w*)*$)")
-_DATA_SUFFIXES = (".txt", ".json", ".csv", ".conf", ".cfg", ".ini", ".properties", ".yaml", ".yml", ".jar")
-"""A number in the name of such a file may be the student's own, as in `server-1.conf`."""
+_HARMLESS_COPY = re.compile(r"[^.]*|.*\.(py|sh|[cm]?js|rb|pl|txt|json|csv|conf|cfg|ini|properties|toml|ya?ml|jar)")
+"""The files that may have two names. A compiler would build a source twice, and an archive would be ambiguous."""
 
 _TOO_LONG = "it can't be unpacked: one of its paths is too long"
 
@@ -163,10 +164,13 @@ def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path
                     continue
                 if path.exists() and not path.is_file():  # As in a folder, sockets, FIFOs and devices are skipped.
                     continue
-                name = _UPLOAD_NUMBER.sub("", upload.file) if upload.file_id else upload.file
-                if name.endswith(_DATA_SUFFIXES):
+                name = _original_name(path, uploads)
+                (folder / name).unlink(missing_ok=True)  # an earlier version
+                if name != upload.file and _HARMLESS_COPY.fullmatch(name):
                     _copy_upload(path, folder / upload.file)
-                _copy_upload(path, folder / name)
+                    (folder / name).symlink_to(upload.file)
+                else:
+                    _copy_upload(path, folder / name)
                 versions[name].append(upload.file)
     except OSError as error:
         if problem := shortage(error.errno):
@@ -181,6 +185,17 @@ def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path
         if len(files) > 1
     ]
     return replace(submission, origin=folder, notes=tuple(notes), doubts=tuple(doubts))
+
+
+def _original_name(path: Path, uploads: dict[Path, Upload]) -> str:
+    """Return the name of one of a student's files without the number that Canvas may have added. Raises OSError."""
+    given = uploads[path].file or ""
+    name = _UPLOAD_NUMBER.sub("", given) if uploads[path].file_id else given
+    others = [other for other in uploads if other != path and other.is_file()]
+    has_rival = any(_UPLOAD_NUMBER.sub("", uploads[other].file or "") == name for other in others)
+    if name == given or (_HARMLESS_COPY.fullmatch(name) and not has_rival):
+        return name
+    return given if any(os.fsencode(given) in other.read_bytes() for other in others) else name
 
 
 def _copy_upload(source: Path, target: Path) -> None:

@@ -206,7 +206,9 @@ def _nonempty_files(folder: Path) -> list[Path]:
 
 def _programs(folder: Path) -> list[Path]:
     """List the files in a folder that look like programs."""
-    files = filter(Path.is_file, student_entries(folder))
+    entries = student_entries(folder)
+    second_names = {folder / path.readlink() for path in entries if path.is_symlink()}
+    files = [path for path in entries if path.is_file() and path not in second_names]
     return [path for path in files if path.suffix == ".py" or shebang(path) is not None or _is_elf(path)]
 
 

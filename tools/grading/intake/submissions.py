@@ -31,7 +31,7 @@ from tools.grading.intake.interpreters import (
 from tools.grading.intake.launchers import code_of
 from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_name
 from tools.grading.intake.platforms import Account
-from tools.grading.intake.uploads import make_scripts_executable, remove_mac_metadata
+from tools.grading.intake.uploads import make_scripts_executable, remove_mac_metadata, repair_line_endings
 from tools.grading.judging.crashes import failure_lines
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import cmake, folders
@@ -279,6 +279,7 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         submission = _locate(submission, root)
         remove_mac_metadata(root)
         if submission.folder and submission.build:
+            repair_line_endings(submission.folder)
             make_scripts_executable(submission.folder, skipped=_python_masters(submission))
         return submission
 
@@ -406,9 +407,13 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
 
 def _finish(submission: Submission, python: str | None) -> Submission:
     """Choose the command, which depends on the master's mode, and only then change that mode."""
+    if submission.as_is:
+        return _choose_command(submission, python)
+    folder = submission.folder
+    assert folder
+    repair_line_endings(folder)
     submission = _choose_command(submission, python)
-    if submission.folder and not submission.as_is:
-        make_scripts_executable(submission.folder)
+    make_scripts_executable(folder)
     return submission
 
 

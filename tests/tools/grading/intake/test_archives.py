@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -56,6 +57,25 @@ def test_truncated_archive(tmp_path: Path, pack) -> None:
     data = pack({"master.py": str([*range(9_000)])})
     with pytest.raises(ArchiveError, match="can't be unpacked"):
         unpack(tmp_path, data[: len(data) // 2])
+
+
+@pytest.mark.parametrize("compression", ["gz", "bz2", "xz"])
+def test_no_flipped_bit_changes_the_files(tmp_path: Path, compression: str) -> None:
+    files = {"master.py": str([*range(300)]), "store.py": "pass"}
+    data = tarred(files, compression=compression)
+    for at in range(0, len(data), 23):
+        with suppress(ArchiveError):
+            target = unpack(tmp_path, data[:at] + bytes([data[at] ^ 4]) + data[at + 1 :], name=str(at))
+            assert {path.name: path.read_text("latin-1") for path in target.iterdir()} == files
+
+
+@pytest.mark.parametrize("header", [b"x" * 512, bytes(512), None], ids=["garbage", "zeros", "cut off"])
+@pytest.mark.parametrize("at", [0, 1024])
+def test_damaged_tar_header(tmp_path: Path, header: bytes | None, at: int) -> None:
+    data = tarred({"master.py": "pass", "lib.zip": zipped({"store.py": "pass"})}, compression="")
+    hand_in(tmp_path, {"kvs.tar": data[:at] + (header + data[at + 512 :] if header else b"")})
+    with pytest.raises(ArchiveError):
+        Unpacker().unpack(tmp_path / "kvs.tar", tmp_path / "target")
 
 
 def test_hard_links_and_fifos(tmp_path: Path) -> None:

@@ -34,6 +34,8 @@ CANVAS = {
     "team_one_108_9011_master": "#!/bin/sh\n./server\n",
     "team_one_108_9012_server": "#!/bin/sh\ncat server-1.conf\n",
     "team_one_108_9013_server-1.conf": "a:b\n",
+    "roe_109_9015_kvs-1.py": CORRECT,
+    "roe_109_9016_report.pdf": "%PDF",
     "LATE_anon_a1B2c_9014_master.py": CORRECT,
 }
 MOODLE = {
@@ -51,7 +53,7 @@ MOODLE = {
 @pytest.mark.parametrize(
     ("files", "names"),
     [
-        (CANVAS, {"doejo", "leeann_105", "leeann_106", "müllermax", "team_one", "anon"}),
+        (CANVAS, {"doejo", "leeann_105", "leeann_106", "müllermax", "team_one", "roe", "anon"}),
         (MOODLE, {"Jo Doe", "Zoë O'Neil", "Ann Lee"}),
     ],
     ids=["canvas", "moodle"],

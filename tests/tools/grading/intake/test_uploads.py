@@ -22,6 +22,14 @@ PROGRAMS = {
     "server": ("", {"master.py": "import os\nos.system('./server.py')\n", "server.py": PYTHON}),
     "launcher": ("", {"master": "#!/bin/sh\nexec ./kvs.py\n", "kvs.py": PYTHON}),
     "build": ("./build.sh", {"build.sh": "cp kvs.txt master\n", "kvs.txt": SHELL}),
+    "crlf": (
+        "",
+        {"master": "#!/bin/sh\r\nsh run.sh\r\n", "run.sh": "./kvs.py\r\n", "kvs.py": PYTHON.replace("\n", "\r\n")},
+    ),
+    "crlf build": ("./build.sh", {"build.sh": "cp kvs.txt master\r\n", "kvs.txt": SHELL.replace("\n", "\r\n")}),
+    "number": ("", {"master.py": "import os\nos.system(f'./server-{2}.py')\n", "server-2.py": PYTHON}),
+    "numbers": ("", {"master": "#!/bin/sh\n./kvs.sh\n", "kvs.sh": "./kvs-2.sh\n", "kvs-2.sh": SHELL}),
+    "numbered source": ("sh build.sh", {"build.sh": "cat *.c > master; ls kvs-2.c\n", "kvs-2.c": SHELL}),
     "env": ("", {"master.py": "#!/usr/bin/env python3 -u\n" + CORRECT}),
     "find": ("cp $(find . -name '*.part') master.py", {"kvs.part": CORRECT, "README": "A store"}),
 }
