@@ -447,6 +447,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
     problem, is_executable = execution_problem(path), os.access(path, os.X_OK)
     if program.lower().endswith(".py") and (python or problem or not is_executable):
         default = (submission.as_is and shutil.which("python3")) or base_python()
+        if interpreter_of(path):  # It may start itself through argv[0], so that is the same as without an interpreter.
+            program = f"./{program.removeprefix('./')}"
         return replace(submission, command=(python or default, program, *argv[1:]))
     if problem:
         raise SubmissionError(f"{program} can't be started: {problem}")
