@@ -63,8 +63,6 @@ class Case:
     settings: CaseSettings = field(default_factory=CaseSettings)
     reasons: Mapping[int, Mapping[bytes, tuple[str, ...]]] = field(default_factory=dict)
     """Explanations of the correct answers, by line and key. `explain` adds them when they are needed."""
-    min_seconds: float = 0.0
-    """On Gradescope, a run's share of the total time. It doesn't time out sooner, whatever its timeout."""
     expected_output: bytes | None = field(default=None, compare=False)
     """The file that `allowed` was read from, if any. It is not serialized."""
     overrides_guarantees: bool = field(default=False, compare=False)
@@ -117,7 +115,6 @@ class Case:
                 for steps in self.allowed.steps
             ],
             "settings": asdict(self.settings),
-            "min_seconds": self.min_seconds,
             "reasons": [
                 [line, to_text(key), why] for line, reasons in self.reasons.items() for key, why in reasons.items()
             ],
@@ -152,5 +149,4 @@ class Case:
             Allowed(tuple(steps)),
             CaseSettings(**{**data["settings"], "tags": tuple(data["settings"]["tags"])}),
             reasons,
-            data["min_seconds"],
         )

@@ -168,7 +168,7 @@ class Grader:
                 continue
             for number, case in enumerate(self._cases):
                 with concerning(submission.name):
-                    limits = self._limits._replace(seconds=case.settings.timeout, min_seconds=case.min_seconds)
+                    limits = self._limits._replace(seconds=case.settings.timeout)
                     job = submission.job(_Token(index, number), input_of(case), limits)
                 yield from [job] * case.settings.runs
 
