@@ -124,6 +124,8 @@ def _run(options: argparse.Namespace) -> int:
 
     isolate, hidden = not options.no_namespaces, _confidential_paths(options, suite)
     with Workers(options.jobs, isolate, options.user, "scripts.forked_masters", hidden) as workers:
+        if options.submissions and isolate:
+            workers.require_namespaces()
         if options.submissions:
             sheet = Marksheet(_prepare_class(options, suite, workers), roster)
         else:
@@ -381,12 +383,13 @@ def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
     ):
         add(option, type=at_least(1), default=default, metavar=metavar, help=f"{description} (default: {default})")
     add("--user", metavar="NAME", help="run submissions as this user (requires root)")
-    add("--no-namespaces", action="store_true", help="don't give each run a private network and file system")
+    add("--no-namespaces", action="store_true", help="don't isolate runs; programs can then read and change your files")
     add(
         "--jobs",
         type=at_least(1),
         metavar="N",
-        help="run N programs in parallel (default: one per core, or 1 without namespaces)",
+        help="run N programs in parallel, not counting idle ones unless N is 1 "
+        "(default: one per core, or 1 without namespaces)",
     )
 
 

@@ -39,6 +39,8 @@ def grade(
     """Run the script under the command *wrapper*, with its temporary files beside the folder of tests."""
     if script == "grade.py" and sys.platform != "linux":
         pytest.skip("grading requires Linux")
+    if script == "grade.py" and "--submissions" in options and not _has_namespaces():
+        options = (*options, "--no-namespaces")
     return forking.run(
         [*wrapper, sys.executable, str(ROOT / "scripts" / script), str(tests), *map(str, options)],
         capture_output=True,

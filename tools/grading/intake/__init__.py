@@ -6,5 +6,5 @@ submissions                      copies and builds a submission
 archives, locator                unpack it and find its program
 uploads                          restores executable bits and line endings, and removes the metadata of macOS
 interpreters                     chooses its Python and packages
-cmake_builds, launchers          plan the build of a CMake project in `test`
+own_project                      copies the current folder for `test`
 """

@@ -9,7 +9,6 @@ import os
 import re
 import shlex
 import shutil
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
@@ -17,9 +16,8 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from formats.text import listed, printable
+from formats.text import listed
 from tools.grading.intake.archives import is_zip
-from tools.grading.intake.cmake_builds import implicit_build, keep_fetched_sources
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,
@@ -28,13 +26,13 @@ from tools.grading.intake.interpreters import (
     own_packages,
     shell_command,
 )
-from tools.grading.intake.launchers import code_of
 from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_name
+from tools.grading.intake.own_project import copy_project
 from tools.grading.intake.platforms import Account
 from tools.grading.intake.uploads import make_scripts_executable, remove_mac_metadata, repair_line_endings
 from tools.grading.judging.crashes import failure_lines
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.running import cmake, folders
+from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
 from tools.grading.running.sandbox import Input, Limits, RunResult
@@ -52,11 +50,6 @@ _MISSING_TOOL = re.compile(
 _ACCESS_CHECK = 'case $1 in /*) test -r "$1" || test -x "$1" ;; *) command -v "$1" ;; esac'
 
 _BUILD_LOG_CHARACTERS = 20_000
-
-_CMAKE_ADVICE = (
-    "A copy of a CMake project may be compiled from scratch: build by hand and name only the binary in --master, "
-    "or raise build_timeout in tests.toml"
-)
 
 _SPARE_PATH_BYTES = 2
 """By how much a path in a worker's copy can be longer than in the prepared one, if its process id has seven digits."""
@@ -108,10 +101,6 @@ class Submission:
     """Folders with the Python packages that it borrows from Daadkvs."""
     warm: bool = False
     """Whether it is our own master, which the workers preload."""
-    relocated: bool = False
-    """Whether it is a CMake project in `test`. That gets at least an empty build, which relocates it."""
-    implicit_build: str = ""
-    """The build of such a project if the rules have none."""
 
     notes: tuple[str, ...] = ()
     """Sentences about what was adjusted to make it run."""
@@ -127,17 +116,11 @@ class Submission:
     fault: Fault = Fault.SUBMISSION
     """The kind of `problem`."""
 
-    @property
-    def build(self) -> str:
-        """The command that builds it, if any."""
-        return self.rules.build or self.implicit_build
-
     def job(self, token: object, given: Input, limits: Limits) -> Job:
         """Return a job that runs this submission once."""
         origin = self.origin and self.origin.resolve()
-        return Job(
-            token, self.command, self.folder, origin, given, limits, self.warm, cwd=self.cwd, packages=self.packages
-        )
+        job = Job(token, self.command, self.folder, origin, given, limits, self.warm)
+        return job._replace(cwd=self.cwd, packages=self.packages, build=self.rules.build)
 
     def with_note(self, note: str) -> Submission:
         """Return a copy with one more note, unless that is empty."""
@@ -191,7 +174,7 @@ def prepare(
     builds = [
         _build_job(submission, index, limits)
         for index, submission in enumerate(prepared)
-        if not submission.problem and (submission.build or submission.relocated)
+        if not submission.problem and submission.rules.build
     ]
     for job, result in workers.run(builds):
         prepared[job.token] = _attempt(_record_build, prepared[job.token], result)
@@ -274,11 +257,13 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         root.mkdir()
         if submission.as_is:
             origin = origin.resolve()
-            return _plan_cmake(_copy_with_neighbours(submission, origin, root, scratch), origin)
+            # A build may alter a virtual environment, so it gets a copy.
+            copy_project(origin, root, scratch, links_environments=not submission.rules.build)
+            return replace(submission, folder=root, cwd=Path(origin.name))
         _copy(origin, root, scratch)
         submission = _locate(submission, root)
         remove_mac_metadata(root)
-        if submission.folder and submission.build:
+        if submission.folder and submission.rules.build:
             repair_line_endings(submission.folder)
             make_scripts_executable(submission.folder, skipped=_python_masters(submission))
         return submission
@@ -322,19 +307,6 @@ def _locate(submission: Submission, root: Path) -> Submission:
     return replace(submission, folder=root, cwd=cwd, programs=programs).with_note(location.note)
 
 
-def _copy_with_neighbours(submission: Submission, origin: Path, root: Path, scratch: Path) -> Submission:
-    """Copy a folder into *root*, which stands for its parent, so that paths such as ../lib work."""
-    links_environments = not submission.rules.build  # A build may install packages.
-    for entry in sorted(origin.iterdir()):
-        is_linked = links_environments and folders.is_only_environment(entry)
-        if not is_linked and not scratch.is_relative_to(entry) and folders.is_large(entry):
-            print(f"note: copying {printable(entry.name)}, which is large", file=sys.stderr, flush=True)
-    folders.copy(origin, root / origin.name, scratch, links_environments)
-    folders.anchor_links(root / origin.name, origin)
-    folders.mirror(origin.parent, root)
-    return replace(submission, folder=root, cwd=Path(origin.name))
-
-
 def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
     """Decide whether a problem with this submission would be an error.
 
@@ -348,24 +320,12 @@ def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
     return Fault.SUBMISSION if rules.build or is_corrupt_zip or is_incomplete or needs_program else Fault.REVIEW
 
 
-def _plan_cmake(submission: Submission, origin: Path) -> Submission:
-    """Prepare the build of a project in which CMake has been run by hand."""
-    assert submission.folder
-    cwd, rules = submission.folder / submission.cwd, submission.rules
-    if not cmake.find_caches(cwd):
-        return submission
-    master = rules.master or next(filter(None, (actual_name(cwd, name) for name in PROGRAMS)), "")
-    code = "\n".join(code_of(command, cwd) for command in (rules.build, master))
-    keep_fetched_sources(cwd, origin, code)
-    return replace(submission, relocated=True, implicit_build=implicit_build(cwd, origin, code))
-
-
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
     """Return the job that builds a submission, with limits that suit a compiler."""
     rules = submission.rules
     memory = max(limits.memory, 4 << 30)
     limits = limits._replace(seconds=rules.build_timeout, memory=memory, output=256 << 20, disk=16 << 30)
-    command = ("/bin/sh", "-c", f"exec 2>&1\n{submission.build}")
+    command = ("/bin/sh", "-c", f"exec 2>&1\n{rules.build}")
     return submission.job(index, Input(()), limits)._replace(command=command, builds=True)
 
 
@@ -375,13 +335,12 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     if failure := failure_of_run(result):
         folders.remove(folder)
         return submission.ungraded(failure)
-    build = submission.build
+    build = submission.rules.build
     log = result.stdout.decode("utf-8", "replace")
     if (omitted := len(log) - _BUILD_LOG_CHARACTERS) > 0:
         log = f"… ({omitted:,} earlier characters)\n{log[omitted:]}"
     submission = replace(submission, built=log)
-    is_tolerated = not submission.rules.build and result.ending not in ("failed", "lost", "time")  # The runs show it.
-    if is_tolerated or (result.ending == "ended" and result.status == 0):
+    if result.ending == "ended" and result.status == 0:
         if folders.has_too_long_path(folder, _SPARE_PATH_BYTES):
             return replace(submission, problem=f"its build ({build}) nested folders so deeply that a path is too long")
         return submission
@@ -401,7 +360,7 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     ending = endings.get(result.ending, f"exceeded the limit on {result.ending}")
     details = "; ".join(failure_lines(result.stdout))
     problem = f"its build ({build}) {ending}{details and ': '}{details}"
-    hint = _CMAKE_ADVICE if submission.relocated and result.ending == "time" else result.hint.removesuffix(".")
+    hint = result.hint.removesuffix(".")
     return replace(submission, problem=f"{problem}. {hint}" if hint else problem)
 
 
@@ -439,6 +398,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
         missing = " or ".join(name.removeprefix("./") for name in wanted)
         present = abbreviate([path.name for path in folders.visible_entries(cwd)])
         raise SubmissionError(f"there is no {missing} in it{present and ', only '}{present}")
+    if _leads_outside(cwd / program, submission):
+        raise SubmissionError(f"{program} is a link to a file outside the submission")
     if program != name:
         submission = submission.with_note(f"{program} was used as {name}.")
     if argv and argv[0] != name:  # An interpreter runs it.
@@ -458,6 +419,12 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
         path.chmod(0o755)
         submission = submission.with_note(f"{program} is not executable, but was started anyway.")
     return replace(submission, command=(f"./{program.removeprefix('./')}", *argv[1:]))
+
+
+def _leads_outside(path: Path, submission: Submission) -> bool:
+    """Check whether a student's file is a link to something that an isolated run wouldn't see."""
+    visible = filter(None, (submission.folder, submission.origin, Path("/usr")))
+    return not submission.as_is and not any(path.resolve().is_relative_to(folder.resolve()) for folder in visible)
 
 
 def _files_to_run(argv: Sequence[str]) -> Sequence[str]:
