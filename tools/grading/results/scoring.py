@@ -74,6 +74,18 @@ class SubmissionResult:
     login: str = ""
     qualifier: str = ""
     """What sets this student apart from others with the same name. It is empty if the name is unique."""
+    is_empty: bool = False
+    """Whether the `problem` is that nothing was handed in. That is the only one that earns a mark: 0."""
+
+    @property
+    def has_mark(self) -> bool:
+        """Whether `score` is a mark. If not, no output may show it."""
+        return bool(self.cases) or self.is_empty
+
+    @property
+    def outcome(self) -> str:
+        """The mark in words."""
+        return f"{self.score:g} of {self.max_score:g} points" if self.has_mark else "no mark"
 
     @property
     def title(self) -> str:
