@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
 from pathlib import Path
 
 from formats.output_paths import check_outputs
 from formats.text import printable
+from tools.grading.bug_search.checksums import CHECKSUMS, is_replaceable, write_recorded
 from tools.grading.bug_search.search import STDIN_HINT, Finding
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -17,6 +19,9 @@ from tools.grading.results.feedback import failure_page
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
+
+_SUFFIXES = (".txt", ".out", ".stdout.log", ".stderr.log", ".html")
+"""The files of one finding."""
 
 _EXPECTED_FORM = (
     "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
@@ -92,13 +97,15 @@ def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[st
 def check_folder(folder: Path, inputs: Iterable[Path]) -> None:
     """Raise OutputError unless any finding can be saved without replacing one of the *inputs*."""
     scripts = [_script_path(folder, kind) for kind in Kind]
-    others = [script.with_suffix(suffix) for script in scripts for suffix in (".out", ".html")]
-    logs = [script.with_suffix(suffix) for script in scripts for suffix in (".stdout.log", ".stderr.log")]
-    check_outputs(others, scripts=scripts + logs, folders=[folder], inputs=inputs)  # A program may echo its script.
+    files = [script.with_suffix(suffix) for script in scripts for suffix in _SUFFIXES]
+    check_outputs([folder / CHECKSUMS], scripts=files, folders=[folder], inputs=inputs)
 
 
 def _script_path(folder: Path, kind: Kind) -> Path:
-    return folder / f"{re.sub('[ _]', '-', kind.value.lower())}.txt"
+    """Return the first name for this kind of finding under which saving destroys none of the user's files."""
+    stem = re.sub("[ _]", "-", kind.value.lower())
+    paths = (folder / f"{stem}{f'-{number}' if number > 1 else ''}.txt" for number in count(1))
+    return next(path for path in paths if all(is_replaceable(path.with_suffix(suffix)) for suffix in _SUFFIXES))
 
 
 def save(finding: Finding, folder: Path) -> Path:
@@ -106,12 +113,12 @@ def save(finding: Finding, folder: Path) -> Path:
     kind, (case, run, mark) = finding.violation.kind, finding.trial
     folder.mkdir(parents=True, exist_ok=True)
     path = _script_path(folder, kind)
-    path.write_bytes(b"".join(line + b"\n" for line in (*finding.header, *case.script)))
+    write_recorded(path, b"".join(line + b"\n" for line in (*finding.header, *case.script)))
     if case.expected_output is None:
         path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
     else:
-        path.with_suffix(".out").write_bytes(case.expected_output + b"\n")
-    path.with_suffix(".stdout.log").write_bytes(run.stdout)
-    path.with_suffix(".stderr.log").write_bytes(run.full_stderr)
-    path.with_suffix(".html").write_text(failure_page(kind.headline, case, mark), "utf-8")
+        write_recorded(path.with_suffix(".out"), case.expected_output + b"\n")
+    write_recorded(path.with_suffix(".stdout.log"), run.stdout)
+    write_recorded(path.with_suffix(".stderr.log"), run.full_stderr)
+    write_recorded(path.with_suffix(".html"), failure_page(kind.headline, case, mark).encode())
     return path
