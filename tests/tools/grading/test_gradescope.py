@@ -118,6 +118,14 @@ def test_python_program_gets_the_chosen_interpreter(tests: Path, tmp_path: Path,
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("executable", [False, True])
+def test_python_program_can_start_itself(tests: Path, tmp_path: Path, executable: bool) -> None:
+    program = "import subprocess, sys\nprint('a:b') if sys.argv[1:] else subprocess.run([sys.argv[0], 'server'])\n"
+    ann = hand_in(tmp_path / "ann", {"master.py": f"#!/usr/bin/env python3\n{program}"}, executable)
+    assert gradescope(tests, ann)["tests"][0]["status"] == "passed"
+
+
+@pytest.mark.long
 def test_wrapper_can_import_the_packages_of_the_chosen_interpreter(tests: Path, tmp_path: Path) -> None:
     root = tmp_path / "autograder"
     hand_in(root / "submission", {"master": f"#!/bin/sh\n{base_python()} -c 'import rpyc' && echo a:b\n"})
