@@ -222,7 +222,12 @@ def _read_setup(options: argparse.Namespace) -> _Setup:
     folder = options.tests or Path()
     file = read_settings(folder)
     overrides = _given(options, "pattern", "per_line", "timeout", "durable", "client_cache", "allow_err_key")
-    overrides |= _STRICT if options.strict else {"check": "guarantees"}
+    if options.strict:
+        overrides |= _STRICT
+    elif options.replay:  # A failure that --strict has saved sets `check` itself.
+        file = replace(file, defaults=replace(file.defaults, check="guarantees"))
+    else:
+        overrides["check"] = "guarantees"
     settings = file.defaults.changed(overrides)
 
     def read(path: Path) -> Case:

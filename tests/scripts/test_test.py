@@ -56,10 +56,10 @@ def test_correct_program_is_built_in_a_copy(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
-    sentence = "Client 5 wrote x = v1 in line 4, then got ERR_KEY in line 7."
+    sentence = "Client 5 wrote x = v1 in line 5, then got ERR_KEY in line 8."
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith(f"ERR_KEY instead of ERR_DEP (reproduced 10 of 10 times), saved as {saved}\n{sentence} ")
-    assert re.search(r"^> +7  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
+    assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = (tmp_path / saved).with_suffix(".html").read_text()
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
     assert sentence in search(tmp_path, saved)
@@ -140,7 +140,7 @@ def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
 def test_hang(tmp_path: Path) -> None:
     program(tmp_path, "Plain.stabilize = lambda self: time.sleep(999)\nmain(Plain())", SCRIPT + "stabilize\n")
     assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").startswith("Hang (reproduced 10 of 10")
-    assert (tmp_path / "failures" / "hang.txt").read_text() == "joinServer 0\nstabilize\n"
+    assert (tmp_path / "failures" / "hang.txt").read_text().endswith(".0\njoinServer 0\nstabilize\n")
 
 
 @pytest.mark.long

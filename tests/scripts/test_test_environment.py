@@ -209,9 +209,14 @@ def test_large_copy_is_announced(project: Path) -> None:
 @pytest.mark.long
 def test_crash_is_saved_with_its_output(project: Path) -> None:
     code = """\
-import sys, store
+import os, sys, store, traceback
 print("OSError: a server is down", "." * 100_000, sep="\\n", file=sys.stderr)
-raise ConnectionRefusedError"""
+try:
+    raise ConnectionRefusedError
+except OSError:
+    traceback.print_exc()
+sys.stdout.flush()
+os.kill(os.getpid(), 9)"""
     hand_in(project, {"master.py": code}, executable=False)
     report = run_test(project, status=1).stdout
     assert "First error on stderr: OSError: a server is down. End of stderr: ConnectionRefusedError;" in report

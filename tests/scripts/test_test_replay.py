@@ -30,8 +30,9 @@ DURABLE, ERRORS, COMMENTS = "#: durable = true\n", "#: errors = true\n", "#: com
 OTHERS = '#: timeout = 30.0\n#: pattern = "(?P<key>\\\\w+):(?P<value>.*)"\n#: per_line = 0.001\n'
 
 
-def failing_run(folder: Path, *options: str | Path) -> str:
-    argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests=suite", "--scripts=0", "--shrink-time=0", *options]
+def failing_run(folder: Path, *options: str | Path, suite: bool = True) -> str:
+    argv = [sys.executable, ROOT / "scripts" / "test.py", "--scripts=0", "--shrink-time=0", *options]
+    argv += ["--tests=suite"] if suite else []
     done = forking.run(argv, cwd=folder, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
     assert (done.returncode, done.stderr) == (1, ""), done.stdout
     return done.stdout
@@ -46,8 +47,8 @@ def failing_run(folder: Path, *options: str | Path) -> str:
         pytest.param(OTHERS + DURABLE, "", [], OTHERS + DURABLE, id="several"),
         pytest.param(DURABLE + ERRORS + "nonsense\n", "", [], DURABLE + ERRORS, id="errors"),
         pytest.param(DURABLE + COMMENTS, "", [], DURABLE + COMMENTS, id="comments"),
-        pytest.param("", "[defaults]\ndurable = true", [], "", id="default"),
-        pytest.param(DURABLE, "", ["--durable"], "", id="option"),
+        pytest.param("", "[defaults]\ndurable = true", [], DURABLE, id="default"),
+        pytest.param("", "", ["--durable"], DURABLE, id="option"),
     ],
 )
 def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: str, options: list, header: str) -> None:
@@ -64,3 +65,18 @@ def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: st
     explanation = report.splitlines()[1]
     assert f"line {marked}" in explanation and explanation in saved.with_suffix(".html").read_text()
     assert failing_run(tmp_path, *options, saved).splitlines()[1] == explanation
+    assert failing_run(tmp_path, saved, suite=False).splitlines()[1] == explanation
+
+
+def test_strict_failure_is_replayed_strictly(tmp_path: Path) -> None:
+    hand_in(tmp_path / "suite", {"one.txt": "joinServer 0\njoinClient 5 0\nput 5 b v1\nput 5 a v2\nprintStore 0\n"})
+    hand_in(tmp_path, {"master.py": FORGETFUL}, executable=False)
+    failing_run(tmp_path, "--strict")
+    assert failing_run(tmp_path, "failures/unexpected-output.txt", suite=False).startswith("Unexpected output")
+
+
+def test_lenient_settings_of_a_replay_do_not_hide_the_failure(tmp_path: Path) -> None:
+    hand_in(tmp_path / "suite", {"one.txt": REVIVAL.replace("printStore 0", "createConnection 5 0\nget 5 k")})
+    hand_in(tmp_path, {"master.py": FORGETFUL, "tests.toml": "[defaults]\nallow_err_key = true\n"}, executable=False)
+    failing_run(tmp_path)
+    failing_run(tmp_path, "failures/err-key-instead-of-err-dep.txt", suite=False)

@@ -20,7 +20,6 @@ import re
 import shutil
 import tempfile
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import cached_property
 from importlib import import_module
 from pathlib import Path
@@ -43,7 +42,6 @@ _INHERITED = (
 )
 """The environment variables that graded programs inherit. The others may hold the teacher's secrets."""
 
-_MAX_LAUNCHER_BYTES = 16 << 10
 
 _FIXED_CACHES = {"CARGO_HOME": ".cargo", "GOPATH": "go"}
 """Folders in HOME whose contents are compiled again if they are reached by another path."""
@@ -173,7 +171,7 @@ class Workspace:
         cwd = self._copy.path / job.cwd
         program = cwd / job.command[0]
         may_buffer = "python" not in (shebang(program) or "") + program.name
-        return result._replace(may_buffer=may_buffer, command_names=_command_names(job.command, cwd))
+        return result._replace(may_buffer=may_buffer)
 
     def _set_up(self, job: Job, hook: str = "") -> None:
         """Remove all traces of the previous run. *hook* is additional code for sitecustomize.py."""
@@ -343,15 +341,3 @@ def _inherit_toolchains() -> dict[str, str]:
     if os.path.isdir(toolchains := os.path.expanduser("~/.rustup")):  # cargo would look for it under the new HOME
         variables.setdefault("RUSTUP_HOME", toolchains)
     return variables
-
-
-def _command_names(command: Sequence[str], cwd: Path) -> tuple[str, ...]:
-    """List the names in a command and in the shell scripts among its arguments, without their comments."""
-    names = []
-    for argument in command:
-        path, text = cwd / argument, argument
-        if os.path.isfile(path) and re.search(r"sh\b", shebang(path) or path.suffix):
-            with suppress(OSError), path.open("rb") as script:
-                text = re.sub(r"(?<!\S)#.*", "", os.fsdecode(script.read(_MAX_LAUNCHER_BYTES)))
-        names += [*re.findall(r"[\w-]+", text), path.stem]
-    return tuple(names)

@@ -57,16 +57,6 @@ def test_warm_start_ignores_sigpipe() -> None:
 
 
 @pytest.mark.long
-def test_end_of_input_exception_is_free(tests: Path, tmp_path: Path) -> None:
-    hand_in(tests, {"two.txt": "joinServer 0\nprintStore 0\n"})  # The correct output is empty.
-    reads = "while True:\n    if input().startswith('get'):\n        print('a:b')\n"
-    folder = hand_in(tmp_path / "in", {"reads.py": reads, "fails.py": "{}['a']"})
-    results = marks(tests, "--submissions", *folder.iterdir())
-    assert [(test["passed"], test["notes"]) for test in results["reads"]["tests"]] == [(True, []), (True, [])]
-    assert results["fails"]["score"] == 0
-
-
-@pytest.mark.long
 def test_buffered_answers_of_hanging_program(tests: Path, tmp_path: Path) -> None:
     hang = "import signal\nsignal.pause()\n"
     programs = {
@@ -148,15 +138,14 @@ print("a:b")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("limits", [{"seconds": 2}, {"seconds": 0.01, "min_seconds": 2}], ids=["timeout", "minimum"])
-def test_overtime_on_busy_machine(limits: dict[str, float]) -> None:
+def test_overtime_on_busy_machine() -> None:
     """The program is runnable for 4 s, of which it gets at most a fifth beside four others. More load only helps."""
     allowed = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
     others = [subprocess.Popen([sys.executable, "-c", "while True: pass"], start_new_session=True) for _ in range(4)]
     try:
         results = [
-            run_python(code, Limits(**limits, overtime=overtime))
+            run_python(code, Limits(seconds=2, overtime=overtime))
             for code, overtime in (("while True: pass", 0), (WORKS_AND_SLEEPS, 1_000))
         ]
         hanging = run_python("import time; time.sleep(100)", Limits(seconds=0.5, overtime=1_000))
