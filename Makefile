@@ -16,9 +16,10 @@
 # make help     list these targets
 # Targets create or update .venv as needed. PYTHON=… selects the interpreter for a new .venv.
 
+# Only the command line overrides these: script(1) on macOS, for example, puts SCRIPT into the environment.
 # Pass arguments through the environment, so that spaces, quotes and dollar signs survive.
-SCRIPT ?= examples/tour.txt
-LESSON ?= lesson
+SCRIPT = examples/tour.txt
+LESSON = lesson
 export python := $(value PYTHON)
 export script := $(value SCRIPT)
 export lesson := $(value LESSON)

@@ -18,15 +18,6 @@ def example_names() -> list[str]:
 
 
 def script_path(name: str) -> str:
-    """Resolve a script name: an existing path other than a folder, or else an example (`tour`, `examples/tour.txt`).
-
-    A missing absolute path may also leave out the extension, which harnesses rely on. Any other name is returned as it
-    is, so that opening it fails.
-    """
-    if os.path.lexists(name) and not os.path.isdir(name):
-        return name
-    file = name.removesuffix(SCRIPT_ENDING) + SCRIPT_ENDING
-    if os.path.isabs(name) and not os.path.isdir(name):
-        return file if os.path.isfile(file) else name
-    example = os.path.normpath(os.path.join(EXAMPLES, file.removeprefix("examples/")))
-    return example if example.startswith(EXAMPLES + os.sep) and os.path.isfile(example) else name
+    """Return the path of an example if *name* is its short name and no file has it. Return any other name as it is."""
+    is_file = os.path.lexists(name) and not os.path.isdir(name)
+    return name if is_file or name not in example_names() else os.path.join(EXAMPLES, name + SCRIPT_ENDING)

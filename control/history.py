@@ -33,6 +33,7 @@ from formats.messages import (
     Unsatisfied,
     Value,
 )
+from formats.output_paths import open_output
 from formats.text import to_text
 
 FORMAT = 1
@@ -50,7 +51,7 @@ class History:
 
         If a later write fails, *warn* is called once and recording stops.
         """
-        self._fd: int | None = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o666)
+        self._fd: int | None = open_output(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC)
         self.path = path
         self._warn = warn
         self._start = time.monotonic_ns()

@@ -2,6 +2,7 @@
 
 An output may replace that of an earlier run, but neither a script nor an input or another output of the same run. Files
 are compared by identity, so that links and redirections count. Devices and pipes hold no data, and are always accepted.
+An output that the user didn't name replaces only our own (`check_default_report`, and formats/own_outputs.py).
 
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
@@ -9,15 +10,17 @@ This module uses only the standard library, because the Gradescope autograder in
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import re
 import stat
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import filterfalse, islice
 from pathlib import Path
 
 from formats.commands import COMMAND_NAMES
-from formats.text import WHITESPACE_PATTERN, NotTextError, clean, is_blank_or_comment, stripped
+from formats.text import WHITESPACE_PATTERN, LineSplitter, NotTextError, is_blank_or_comment, stripped
 
 AnyPath = str | os.PathLike[str]
 
@@ -25,9 +28,19 @@ SAMPLE_BYTES = 1 << 20
 SAMPLE_LINES = 10
 """How much of a file is examined to decide whether it is a script. Comments and blank lines are not counted."""
 
+_REPORT_MARK = b'</title>\n<style id="diagram-style">'
+"""What every HTML report has near its start (tools/report/page/page.html)."""
+
 
 class OutputError(Exception):
     """An output can't or mustn't be written. The message names its path and the cause."""
+
+
+class UsersFileError(OutputError):
+    """An output that the user didn't name would replace one of their files."""
+
+    def __init__(self, path: AnyPath, advice: str) -> None:
+        super().__init__(f"{path}: this is not an unchanged output of Daadkvs; move it, or {advice}")
 
 
 def check_outputs(
@@ -68,6 +81,27 @@ def check_outputs(
             raise OutputError(f"{path}: the output would overwrite this script")
 
 
+def open_output(path: AnyPath, flags: int) -> int:
+    """Open an output, as an *opener* of `open`. Raises OSError.
+
+    If the shell has opened the file for us, as with `/dev/stdout >> FILE`, this shares that descriptor's position.
+    Opening the file again would empty it.
+    """
+    if identity := _identity(path):
+        for fd in map(int, os.listdir("/dev/fd")):
+            with suppress(OSError):  # such as the descriptor that has listed the others
+                is_writable = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
+                if _identity(fd) == identity and is_writable and os.get_inheritable(fd):
+                    return os.dup(fd)
+    return os.open(path, flags, 0o666)
+
+
+def check_default_report(path: Path) -> None:
+    """Raise OutputError if a report that the user didn't name would replace anything but an earlier report."""
+    if _identity(path) is not None and _REPORT_MARK not in _sample(path):
+        raise UsersFileError(path, "name an output")
+
+
 def can_write(file: AnyPath, folder: AnyPath) -> bool:
     """Check whether a file could be written once *folder* has been created, whatever it would replace."""
     try:
@@ -87,18 +121,25 @@ def holds_script(path: AnyPath) -> bool:
     """Check whether a regular file starts with a command, or has commands on most of its first lines."""
     if _identity(path) is None:
         return False
-    try:
-        with open(path, "rb") as file:
-            text = clean(file.read(SAMPLE_BYTES))
-    except (OSError, NotTextError):
-        return False
+    text: list[bytes] = []
+    splitter = LineSplitter()
+    with suppress(NotTextError):  # a script that is invalid further down is still a script
+        text += splitter.feed(_sample(path))
+        text += splitter.feed(b"")
     names = "|".join(COMMAND_NAMES).encode()
     command = re.compile(rb'(?:%b) +[0-9]+(?: |$)|stabilize$|\{.*"f" *: *"(?:%b)"' % (names, names), re.IGNORECASE)
-    lines = islice(filterfalse(is_blank_or_comment, map(bytes.strip, text.split(b"\n"))), SAMPLE_LINES)
+    lines = islice(filterfalse(is_blank_or_comment, map(bytes.strip, text)), SAMPLE_LINES)
     sample = [re.sub(WHITESPACE_PATTERN, b" ", stripped(line)[:200]).strip() for line in lines]
     # Histories and the output of --json also name commands in "f", but each of their objects has a "type".
     is_command = [bool(command.match(line)) and not re.match(rb'\{.*"type"', line) for line in sample]
     return bool(sample) and (is_command[0] or 2 * sum(is_command) > len(sample))
+
+
+def _sample(path: AnyPath) -> bytes:
+    """Return the start of a regular file, or b"" if it can't be read."""
+    with suppress(OSError), open(path, "rb") as file:
+        return file.read(SAMPLE_BYTES)
+    return b""
 
 
 def _given(paths: Iterable[AnyPath | None]) -> list[AnyPath]:

@@ -1,8 +1,8 @@
 """Text handling: read files however they were saved, find comments, and make arbitrary bytes safe to display.
 
-Every tool splits a script into lines with `LineSplitter`, which guesses nothing. A byte-order mark (BOM) declares UTF-16
-or UTF-32, and anything else is bytes. LF, CRLF and CR each end a line. The *clean form* of a text is these lines, each
-followed by an LF.
+Every tool splits a script into lines with `LineSplitter`, which guesses nothing. A byte-order mark (BOM) declares
+UTF-16 or UTF-32, and anything else is bytes. LF, CRLF and CR each end a line. The *clean form* of a text is these
+lines, each followed by an LF.
 
 This module uses only the standard library, because the Gradescope autograder includes it.
 """

@@ -29,7 +29,8 @@ from pathlib import Path
 from checking.outcomes.plan import check_line_count
 from control.examples import example_names, script_path
 from control.settings import check_trace_folder
-from formats.output_paths import OutputError, check_outputs
+from formats import own_outputs
+from formats.output_paths import OutputError, UsersFileError, check_outputs
 from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
 from scripts.generate import add_options
@@ -49,18 +50,29 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     options = _options(argv, program)
     folder: Path = options.output
     try:
-        _prepare(folder, options.script, options.name)
-        status = _run(folder, ["--no-pipeline"] if options.name else [])
+        names = _check_folder(folder, options.script, options.name)
+        folder.mkdir(parents=True, exist_ok=True)
+        with own_outputs.writing(folder, names):
+            for name in names:
+                (folder / name).unlink(missing_ok=True)
+            if "script" in names:
+                (folder / "script").write_bytes(options.script)
+            return _teach(folder, options.name)
     except OutputError as error:
         print(f"error: {error}", file=sys.stderr)
         return 2
     except OSError as error:
         print(f"error: {error.filename or 'standard input'}: {error.strerror}", file=sys.stderr)
         return 2
+
+
+def _teach(folder: Path, name: str | None) -> int:
+    """Run the script in *folder*, write its report and check its history. Raises OSError."""
+    status = _run(folder, ["--no-pipeline"] if name else [])
     if status not in (0, 1):
         return status
     page, history = folder / "report.html", folder / "history"
-    title = "standard input" if options.name == "-" else options.name or "a random script"
+    title = "standard input" if name == "-" else name or "a random script"
     report_options = [f"--title={title}", f"--history={history}", f"--script={folder / 'script'}"]
     if failed := report.main([f"--output={page}", *report_options, "--", str(folder / "trace")]):
         return failed
@@ -112,18 +124,17 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
     return script
 
 
-def _prepare(folder: Path, script: bytes, name: str | None) -> None:
-    """Copy the script called *name* to *folder*, and remove earlier results. Raises OutputError or OSError."""
+def _check_folder(folder: Path, script: bytes, name: str | None) -> list[str]:
+    """Return the names of the files to write for the script called *name*. Raises OutputError or OSError."""
     results, copy = [folder / "history", folder / "printed", folder / "report.html"], folder / "script"
     is_copied = copy.is_file() and copy.read_bytes() == script  # as in `daadkvs lesson lesson/script`
+    scripts = [] if is_copied else [copy]
     source = 0 if name == "-" else name and script_path(name)
-    check_outputs(results, scripts=[None if is_copied else copy], folders=[folder, folder / "trace"], inputs=[source])
+    check_outputs(results, scripts=scripts, folders=[folder, folder / "trace"], inputs=[source])
     check_trace_folder(folder / "trace")
-    folder.mkdir(parents=True, exist_ok=True)
-    for path in results:
-        path.unlink(missing_ok=True)
-    if not is_copied:
-        copy.write_bytes(script)
+    if path := next(filter(own_outputs.is_users_file, results + scripts), None):
+        raise UsersFileError(path, "name another folder with -o")
+    return [path.name for path in results + scripts]
 
 
 def _run(folder: Path, options: list[str]) -> int:

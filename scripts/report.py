@@ -25,9 +25,10 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
+from control.examples import script_path
 from control.grammar import CommandError
 from formats.commands import UnsupportedCommandError
-from formats.output_paths import OutputError, check_outputs
+from formats.output_paths import OutputError, check_default_report, check_outputs, open_output
 from formats.text import NotTextError
 from rpc.tracing import TraceError, Traces, stream_run
 from scripts.shared import make_parser, open_in_browser, progress_if_slow, run_main
@@ -46,7 +47,8 @@ def _write(path: Path, text: str) -> None:
         if path == Path("-"):
             sys.stdout.buffer.write(text.encode("utf-8", "backslashreplace"))
             return
-        path.write_text(text, "utf-8", errors="backslashreplace")
+        with open(path, "w", encoding="utf-8", errors="backslashreplace", opener=open_output) as file:
+            file.write(text)
     except OSError as error:
         raise TraceError(f"{path}: {error.strerror}") from error
 
@@ -78,7 +80,7 @@ def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namesp
     add("--history", type=Path, metavar="FILE", help="check the run's history and show the verdict")
     add(
         "--script",
-        type=Path,
+        type=lambda name: Path(script_path(name)),
         metavar="FILE",
         help="show the comments of the run's script, and its other possible outputs",
     )
@@ -133,6 +135,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     try:
         files = [path for path in (output, options.shiviz, options.svg) if path != Path("-")]
         check_outputs(files, inputs=[options.history, options.script, *traces])
+        if output and not options.output:
+            check_default_report(output)
         if options.shiviz:
             _write(options.shiviz, _convert(folder, _shiviz_log))
         if others:

@@ -42,7 +42,7 @@ def main() -> int:
     The store's modules are imported late, because `cleanup` must work without their dependencies.
     """
     first = sys.argv[1] if len(sys.argv) > 1 else "run"
-    if first in PROGRAMS and first != "run" and not _is_script(first, sys.argv[2:]):
+    if first in PROGRAMS and first != "run":
         _run_program(first)
     if first in ("-h", "--help"):
         _help()
@@ -58,21 +58,6 @@ def main() -> int:
     import master
 
     return master.main()
-
-
-def _is_script(name: str, arguments: list[str]) -> bool:
-    """Return whether a subcommand's name refers to a script file here.
-
-    Release 0.2.0 ran files named `test` and `assignment` as scripts. They still run, unless the arguments could only
-    be meant for the subcommand.
-    """
-    if name not in ("test", "assignment") or not os.path.isfile(name):
-        return False
-    if any(argument.partition("=")[0] in ("-h", "--help", "--master") for argument in arguments):
-        return False
-    if not arguments or arguments[0].startswith("-"):
-        return True
-    return _script_exists(arguments[0]) and not os.path.isdir(arguments[0])
 
 
 def _script_exists(name: str) -> bool:

@@ -27,21 +27,13 @@ def test_every_path_but_a_folder_hides_an_example(tmp_path: Path, monkeypatch: p
 def test_no_other_file_stands_in_for_a_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     ring = tmp_path / "ring"
-    ring.mkdir()
     ring.with_suffix(".txt").touch()
     outside = ("../requirements", "../tests/commands/example.txt", "examples/exercises/../../requirements.txt")
     for name in ("ring", str(ring), f"{ring}/", f"examples/{ring}", os.path.relpath(ring, EXAMPLES), *outside):
         assert script_path(name) == name
 
 
-def test_spellings_of_an_example(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_bare_name_means_an_example(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for name in ("tour.txt", "./tour", "examples/tour", "examples/tour.txt"):
-        assert os.path.samefile(script_path(name), Path(EXAMPLES, "tour.txt"))
-    assert script_path("exercises/5-chain") == os.path.join(EXAMPLES, "exercises", "5-chain.txt")
-
-
-def test_missing_absolute_path_gets_the_extension(tmp_path: Path) -> None:
-    (tmp_path / "star.txt").touch()
-    assert script_path(f"{tmp_path}/star") == f"{tmp_path}/star.txt"
-    assert script_path(f"{tmp_path}/tour") == f"{tmp_path}/tour"
+    for name in ("tour.txt", "./tour", "examples/tour", "examples/tour.txt", "exercises/5-chain", f"{tmp_path}/tour"):
+        assert script_path(name) == name

@@ -30,7 +30,12 @@ def test_run_accepts_any_file_name(name: str, checkout: Path) -> None:
     done = make(checkout, "run", f"SCRIPT={name}")
     assert (done.returncode, errors(done)) == (0, [f"running {name}"])
     assert "k:v\n" in done.stdout
-    assert "k:v\n" in make(checkout, "run", SCRIPT=name).stdout
+
+
+@needs_venv
+def test_run_ignores_script_in_the_environment(checkout: Path) -> None:
+    """macOS's script(1) exports it."""
+    assert errors(make(checkout, "run", SCRIPT="typescript")) == ["running examples/tour.txt"]
 
 
 @needs_venv

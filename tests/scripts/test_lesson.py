@@ -28,7 +28,7 @@ def test_make_lesson(tmp_path: Path) -> None:
         assert done.returncode == 0, done.stderr
         assert re.search(r"History: \S+/history\nvalid: \d+ operations\n", done.stdout)
         files = {path.name for path in (tmp_path / "lesson").iterdir()}
-        assert files == {"script", "printed", "history", "trace", "report.html"}
+        assert files == {"script", "printed", "history", "trace", "report.html", ".daadkvs-outputs"}
         assert f"<title>{title}</title>" in (tmp_path / "lesson" / "report.html").read_text("utf-8")
     assert (tmp_path / "lesson" / "printed").read_text().startswith("colour:ERR_DEP\n")
 

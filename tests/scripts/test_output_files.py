@@ -16,6 +16,7 @@ from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
 IS_INPUT = "the output would overwrite an input of this run"
 IS_SCRIPT = "the output would overwrite this script"
+IS_USERS = "this is not an unchanged output of Daadkvs"
 IS_FOREIGN = "the trace would overwrite this file, which is not a Daadkvs trace"
 
 
@@ -38,6 +39,9 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for name in ("mine", "mine.out", "printed"):
         (made / name).write_text(SCRIPT)
     assert run(SCRIPT, "--trace=ours", "--history=ours/log", "--data-dir=data", cwd=made).status == 0
+    (made / "lesson").mkdir()
+    for name in ("report.html", "lesson/history"):
+        (made / name).write_text("<!DOCTYPE html>\n<title>Three weeks of work</title>\n")
     (made / "theirs" / "trace").mkdir(parents=True)
     (made / "theirs" / "trace" / "server-1.trace").write_text("execve()\n")
     return made
@@ -60,6 +64,9 @@ def folder(original: Path, tmp_path: Path) -> Path:
         ("report ours --svg new.svg -o mine", f"mine: {IS_SCRIPT}"),
         ("report ours --history ours/log --svg ours/log", f"ours/log: {IS_INPUT}"),
         ("report ours --shiviz ours/master.trace", f"ours/master.trace: {IS_INPUT}"),
+        ("report ours", f"report.html: {IS_USERS}; move it, or name an output"),
+        ("report ours ours", f"report.html: {IS_USERS}; move it, or name an output"),
+        ("lesson tour", f"lesson/history: {IS_USERS}; move it, or name another folder with -o"),
         ("outcomes - --report mine", f"mine: {IS_INPUT}"),
         ("many -o . mine", f"mine.out: {IS_SCRIPT}"),
         ("lesson -o . tour", f"printed: {IS_SCRIPT}"),
@@ -76,12 +83,41 @@ def test_refusal_changes_nothing(folder: Path, arguments: str, message: str) -> 
 
 @pytest.mark.long
 def test_lesson_replaces_its_results_but_no_foreign_trace(folder: Path) -> None:
+    (folder / "lesson" / "history").unlink()
     shutil.copytree(folder / "ours", folder / "lesson" / "trace")
     (folder / "lesson" / "script").write_text("joinServer 3\n")
     (folder / "lesson" / "trace" / "syscalls.trace").write_text("execve()\n")
     assert daadkvs(folder, "lesson lesson/script").returncode == 0
     names = {path.name for path in (folder / "lesson" / "trace").iterdir()}
     assert names == {"log", "syscalls.trace", "master.trace", "server-3.trace"}
+
+
+@pytest.mark.long
+def test_own_output_is_replaced_until_it_is_edited(folder: Path) -> None:
+    (folder / "report.html").unlink()
+    for arguments in ("report ours", "report ours ours", "report ours", "lesson -o new mine", "lesson -o new tour"):
+        assert daadkvs(folder, arguments).returncode == 0
+    (folder / "new" / "script").write_text(edited := f"{SCRIPT}printStore 0\n")
+    assert daadkvs(folder, "lesson -o new new/script").returncode == 0
+    assert f"new/script: {IS_USERS}" in daadkvs(folder, "lesson -o new tour").stderr
+    assert (folder / "new" / "script").read_text() == edited
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("arguments", "start"),
+    [
+        ("mine --history /dev/stdout", '{"history"'),
+        ("report ours --svg /dev/fd/1", "<svg"),
+        ("outcomes mine --report /dev/stdout", "<!DOCTYPE"),
+    ],
+)
+def test_output_to_stdout_is_appended(folder: Path, arguments: str, start: str) -> None:
+    (log := folder / "log").write_text("last week\n")
+    command = [sys.executable, str(ROOT / "scripts" / "subcommands.py"), *arguments.split()]
+    with log.open("a") as stdout:
+        subprocess.run(command, cwd=folder, stdout=stdout, check=True, timeout=LIMIT_SECONDS)
+    assert log.read_text("utf-8").startswith(f"last week\n{start}")
 
 
 def test_book_empties_only_an_earlier_site(folder: Path) -> None:
@@ -96,6 +132,7 @@ def test_report_at_the_prompt(folder: Path, monkeypatch: pytest.MonkeyPatch) -> 
     with Terminal(folder, "--history", str(folder / "log"), environment={"HOME": str(folder)}) as terminal:
         assert terminal.do("report ~/mine")[-1].endswith("this script")
         assert terminal.do("report ~/log")[-1].endswith("this run")
+        assert IS_USERS in " ".join(terminal.do("report"))
         terminal.type("report ~/mi\t")
         terminal.until_shown("report ~/mini.html")
         terminal.type("\x03")

@@ -90,16 +90,12 @@ def test_ctrl_c_stops_lesson(checkout: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["test", "assignment"])
-def test_newer_subcommands_do_not_hide_scripts(name: str, tmp_path: Path) -> None:
-    def stdout(*arguments: str) -> str:
-        command = [sys.executable, ROOT / "scripts" / "subcommands.py", name, *arguments]
-        return forking.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+def test_subcommand_wins_over_a_file(name: str, tmp_path: Path) -> None:
+    def daadkvs(*arguments: str) -> tuple[int, str]:
+        command = [sys.executable, ROOT / "scripts" / "subcommands.py", *arguments]
+        done = forking.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout
 
     (tmp_path / name).write_bytes(SCRIPT)
-    (tmp_path / "more").write_text("get 5 k\n")
-    assert stdout() == stdout("--timeout", "30") == "k:v\n"
-    assert stdout("more") == "k:v\nk:v\n"
-    assert f"daadkvs {name} " in stdout("--help").splitlines()[0]
-    if name == "assignment":
-        stdout("course")
-        assert (tmp_path / "course" / "tests" / "tests.toml").exists()
+    assert daadkvs(name) == (2, "")
+    assert daadkvs("run", name) == (0, "k:v\n")

@@ -60,14 +60,7 @@ try lesson one.txt
 cat lesson/printed
 try cleanup --orphans
 
-echo "-- a new subcommand must not hide a script"
-for name in test assignment; do
-    cp one.txt $name
-    try $name
-    cat printed
-    try $name --gossip-interval 0
-    cat printed
-done
+echo "-- a script with the name of a subcommand"
 cp one.txt check
 daadkvs run check
 
