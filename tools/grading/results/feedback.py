@@ -110,6 +110,20 @@ def _open_without_waiting(path: str, flags: int) -> int:
     return fd
 
 
+def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
+    """Yield the page of each result. Blocks while a master runs a script for a diagram."""
+    timelines: dict[str, RunTimeline | None] = {}
+
+    def timeline(case: Case) -> RunTimeline | None:
+        if case.name not in timelines:
+            timelines[case.name] = reference_timeline(case)
+        return timelines[case.name]
+
+    for result in results:
+        with concerning(result.title):
+            yield _document(f"{result.name}: {result.outcome}", _submission(result, timeline))
+
+
 def failure_page(title: str, case: Case, mark: Mark) -> str:
     """Render a page about one failed run. Blocks while a master runs the script for the diagram."""
     return _document(title, [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)])
