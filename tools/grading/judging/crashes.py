@@ -21,7 +21,6 @@ import re
 import signal
 
 from formats.text import printable
-from tools.grading.judging.case import Case
 from tools.grading.running.sandbox import RunResult
 
 _TRACEBACK = "Traceback (most recent call last):"
@@ -46,9 +45,6 @@ _UNCAUGHT = re.compile(
     rb"^(Traceback \(most recent call last\)|(Syntax|Indentation|Tab)Error: |Exception in thread \"|panic: "
     rb"|fatal error: |thread '.*panicked at |Node\.js v|.*Segmentation fault)",
     re.MULTILINE,
-)
-_END_OF_INPUT = re.compile(
-    r"EOFError: EOF when reading a line|Exception .*\.NoSuchElementException: No line found|panic: EOF"
 )
 
 _ENVIRONMENT = re.compile(
@@ -79,21 +75,6 @@ def has_crashed(result: RunResult, answers_missing: bool) -> bool:
     return result.ending != "ended" or result.status < 0 or (result.status > 0 and answers_missing)
 
 
-def crash_of(case: Case, result: RunResult) -> str:
-    """Describe a program's crash in one sentence, or return "" if it didn't crash."""
-    if result.ending != "ended" or result.status == 0:
-        return ""
-    if result.status < 0:
-        return _signal_note(-result.status)
-    if ended_with_input(result):
-        return ""
-    if shows_failure(result.stderr):
-        return f"It crashed with exit status {result.status}."
-    if not result.stdout and not case.settings.errors:
-        return f"It exited with status {result.status} without printing anything."
-    return ""
-
-
 def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
     """Describe anything unusual about the end of a run."""
     notes = []
@@ -115,20 +96,6 @@ def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
 def _signal_note(number: int) -> str:
     meaning = (signal.strsignal(number) or "unknown").partition(":")[0]  # macOS appends the number
     return f"It was killed by signal {number} ({meaning.lower()})."
-
-
-def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True) -> list[str]:
-    """Describe anything unusual about the end of a run. *crash* is the result of `crash_of`."""
-    notes = [crash] if crash else []
-    if result.ending == "time":
-        notes.append(f"It timed out after {result.charged_seconds:.0f} s and was killed.")
-        if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
-            notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
-    elif result.ending == "failed":
-        notes.append(f"It could not be started: {printable(result.error, _MAX_SCANNED_LENGTH)}.")
-    elif result.ending in _ENDINGS:
-        notes.append(_ENDINGS[result.ending])
-    return [*notes, leftover_note(result.left)] if result.left else notes
 
 
 def leftover_note(count: int) -> str:
@@ -215,8 +182,3 @@ def _shorten(lines: list[str]) -> list[str]:
 def shows_failure(stderr: bytes) -> bool:
     """Check for a fatal error message from Python, Java, Go, Rust, Node.js or a shell."""
     return _UNCAUGHT.search(stderr) is not None
-
-
-def ended_with_input(result: RunResult) -> bool:
-    """Check whether the last error only reports the end of the input."""
-    return any(map(_END_OF_INPUT.match, failure_lines(result.stderr)[:1]))
