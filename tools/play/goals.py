@@ -1,372 +1,485 @@
 """Decide whether an exercise is solved, and which part of it is still missing.
 
-A goal looks at what happened in the cluster, not at the text of the script, so it accepts any keys, values and detours
-that the task allows. Each goal is a generator that checks the parts of its task in order, and yields a sentence for
-each part that is not done. Only the first is shown.
+Theory of operation
+-------------------
+A goal looks at what happened in the cluster (see attempt.py), so it accepts any ids, keys, values and routes that its
+task allows. It searches for one *scenario*: steps that do all parts of the task, in its order, and with nothing between
+them that the task forbids. Each part is looked for only among the steps that continue the previous part.
+
+Steps outside the scenario don't count. A student may take detours, or fail and start again, and a solved exercise
+stays solved.
+
+A goal returns None if it finds a complete scenario, and otherwise a sentence that says what is missing.
 """
 
 from __future__ import annotations
 
-import re
-from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from functools import partial
-from itertools import product
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache, partial
+from itertools import chain, combinations, takewhile
+from typing import NamedTuple
 
-from checking.outcomes.analysis import outcomes
-from formats.commands import CommandName
-from formats.text import capital, listed
-from protocol.shaping import Shape
-from router import find_partitions
+from checking.outcomes.analysis import Outcomes, outcomes
+from formats.text import listed, printable
+from tools.play.attempt import Attempt, State, Step
 from tools.play.lessons import Exercise
-from tools.play.live_cluster import Json, held_versions
+from tools.play.live_cluster import MAX_VALUE_LENGTH, Json
 
 MAX_SEARCH_STEPS = 5_000
 """Bounds the search for a script's possible outputs, which runs while the page waits."""
 
 NO_REFUSAL = "No get has returned ERR_DEP."
 
-WORD = re.compile(r"\w+")
-_FLAG = r"[\U0001f1e6-\U0001f1ff]{2}"
-_PICTOGRAPH = r"[\u2300-\u2bff\U0001f000-\U0001faff][\U0001f3fb-\U0001f3ff]?"  # with its skin tone
-WORD_OR_EMOJI = re.compile(rf"\w+|{_FLAG}|{_PICTOGRAPH}(?:\ufe0f?\u200d{_PICTOGRAPH})*")
+
+def _judge(scenarios: Iterable[str | None], if_none: str) -> str | None:
+    """Return None if one of the scenarios is complete, and otherwise what the latest one is missing."""
+    latest = if_none
+    for missing in scenarios:
+        if missing is None:
+            return None
+        latest = missing
+    return latest
 
 
-@dataclass
-class GoalStep:
-    """A successful command, and the state of the running servers after it. A version is the line of its put."""
+# -- partitions --------------------------------------------------------------------------------------------
 
-    line: int
-    text: str
-    name: CommandName
-    ids: list[int]
-    key: str
-    value: str
-    server: int | None
-    version: int | None
-    connections: list[int]
-    """The servers of the client that ran the command."""
-    links: dict[int, set[int]]
-    stores: dict[int, dict[str, int]]
-    siblings: dict[tuple[int, str], list[int]]
-    """All versions that a server holds, for each server and key."""
-    has_used_lossy_link: bool
-    """Whether writes crossed a link that loses half of its messages or more."""
+
+def _is_relay(state: State) -> bool:
+    """Return whether servers 1 and 2 can reach each other, but not without server 0."""
+    others = State({server: neighbours - {0} for server, neighbours in state.links.items() if server != 0})
+    return state.can_reach(1, 2) and others.separates(1, 2)
+
+
+def _relay_then_partition(attempt: Attempt) -> str | None:
+    puts = [put for put in attempt.puts if put.server == 1]
+    relayed = {put.version for put in puts if (step := attempt.arrival(put, 2)) and _is_relay(step.state)}
+    if reads := [read for read in attempt.reads if read.server == 2 and read.version in relayed]:
+        return _stays_without_relay(attempt, reads[0])
+    if not _is_relay(attempt.now):
+        return "Link servers 1 and 2 only through server 0, with all three running, before the value reaches server 2."
+    if not puts:
+        return "No value has been written at server 1."
+    latest = puts[-1]
+    if attempt.arrival(latest, 2) and latest.version not in relayed:
+        return f"The value of line {latest.line} reached server 2 while the links were different. Write a new one."
+    return f"No get at server 2 has read the value of line {latest.line}."
+
+
+def _stays_without_relay(attempt: Attempt, read: Step) -> str | None:
+    kills = [kill for kill in attempt.after(read, "killServer") if kill.ids == [0]]
+    if not kills:
+        return f"Server 0 has not been killed since the get in line {read.line}."
+    puts = [put for put in attempt.after(kills[0], "put") if put.server in (1, 2) and 0 not in put.state.running]
+    if not puts:
+        return f"Since line {kills[0].line}, no value has been written at server 1 or 2 while server 0 was dead."
+    for put, step in attempt.stabilized(puts):
+        if step.state.running & {0, 1, 2} == {1, 2} and attempt.reached(put, step) == {put.server}:
+            return None
+    return "With server 0 dead and servers 1 and 2 running, no new value has stayed on one server after stabilize."
+
+
+def _star_without_hub(attempt: Attempt) -> str | None:
+    leaves = {1, 2, 3, 4}
+
+    def is_star(state: State) -> bool:
+        return all(state.links.get(leaf) == {0} for leaf in leaves)
+
+    def has_lost_only_hub(step: Step) -> bool:
+        return step.state.running & {0, *leaves} == leaves
+
+    def isolates(kill: Step) -> str | None:
+        steps = set(takewhile(has_lost_only_hub, attempt.after(kill)))
+        for put, step in attempt.stabilized(put for put in attempt.puts if put.server == 1):
+            if step in steps and attempt.reached(put, step) == {1}:
+                return None
+        if len(steps) < len(attempt.after(kill)):
+            return start
+        return f"Since the kill in line {kill.line}, no write has stayed on server 1 alone after stabilize."
+
+    if is_star(attempt.now):
+        start = "The star is complete. Now kill the one server that links server 1 to the others."
+    else:
+        start = "All five servers must run, with servers 1 to 4 each linked to server 0 and to no other. Then kill one."
+    kills = [kill for kill in attempt.named("killServer") if kill.ids == [0] and is_star(attempt.before(kill)[0].state)]
+    return _judge(map(isolates, kills), start)
+
+
+def _lossy_and_broken(attempt: Attempt) -> str | None:
+    """The task leaves the order of its two halves open."""
+    stabilizes = attempt.named("stabilize")
+    if not any(step.state.losses.get(link, 0) >= 0.5 for step in stabilizes for link in step.used_links):
+        return (
+            "No stabilize has carried a write over a link with 50% loss. "
+            "To make such a link, type `shapeConnection 0 1 20ms 5ms 50%`."
+        )
+    if not any(step.state.running - attempt.reached(put, step) for put, step in attempt.stabilized(attempt.puts)):
+        return "No write has stayed on one side of a broken link after stabilize, with both sides running."
+    return None
+
+
+def _stays_in_pair(attempt: Attempt) -> str | None:
+    def is_split(state: State) -> bool:
+        return [len(partition) for partition in state.partitions] == [2, 2]
+
+    puts = [put for put in attempt.puts if is_split(put.state)]
+    for put, step in attempt.stabilized(puts):
+        if step.state.partitions == put.state.partitions and attempt.reached(put, step) in step.state.partitions:
+            return None
+    if not is_split(attempt.now):
+        return "Four running servers must be split into two pairs."
+    if not any(put.state.partitions == attempt.now.partitions for put in puts):
+        return "No value has been written while the servers were split into these pairs."
+    return "No value that was written during the split has stayed within its pair after stabilize."
+
+
+# -- concurrent writes -------------------------------------------------------------------------------------
+
+
+class _Contest(NamedTuple):
+    """The puts to one key on the two sides of a partition. Each side has its latest put first."""
+
+    near: list[Step]
+    """The side that wrote last."""
+    far: list[Step]
 
     @property
-    def is_partitioned(self) -> bool:
-        """Whether some running servers cannot reach each other."""
-        return len(find_partitions(self.links)) > 1
+    def servers(self) -> set[int]:
+        """The servers that accepted the puts."""
+        return {put.server for put in self.near + self.far}
 
-    def holders(self, write: GoalStep) -> set[int]:
-        """Return the running servers that hold the version that a put wrote or a get read."""
-        return {server for server in self.links if self.stores.get(server, {}).get(write.key, 0) == write.version}
-
-    def agrees_on(self, key: str, servers: set[int | None]) -> bool:
-        """Return whether these servers all show the same version of a key."""
-        return len({self.stores.get(server, {}).get(key) for server in servers if server is not None}) == 1
-
-
-class Attempt:
-    """The commands that a student has run so far."""
-
-    def __init__(self, entries: Sequence[Json]) -> None:
-        self.steps = list(_steps(entries))
-        self.puts = self.named("put")
-        self.reads = [get for get in self.named("get") if get.version]
-        self.refusals = [
-            get for get in self.named("get") if not get.version and entries[get.line - 1]["answer"] == "ERR_DEP"
-        ]
-
-    def named(self, name: CommandName) -> list[GoalStep]:
-        """Return the steps that ran this command."""
-        return [step for step in self.steps if step.name == name]
-
-    def has_won(self, put: GoalStep) -> bool:
-        """Return whether a write has been on all running servers at once, and on at least two."""
-        return any(len(step.holders(put)) == len(step.links) > 1 for step in self.steps)
-
-    def with_earlier_puts(self, name: CommandName) -> Iterator[tuple[GoalStep, GoalStep]]:
-        """Yield each step that ran this command, paired with each earlier put."""
-        return ((step, put) for step, put in product(self.named(name), self.puts) if put.line < step.line)
+    def single_write(self) -> Step | None:
+        """Return the put of one client, if another client wrote twice on the other side, and nobody else wrote."""
+        match sorted(self, key=len):
+            case [[single], [second, first]] if first.client == second.client != single.client:
+                return single
+        return None
 
 
-def _steps(entries: Sequence[Json]) -> Iterator[GoalStep]:
-    servers: dict[int, list[int] | None] = {}
-    clients: dict[int, list[int] | None] = {}
-    stores: dict[int, dict[str, int]] = {}
-    siblings: dict[tuple[int, str], list[int]] = {}
-    losses: dict[frozenset[int], float] = {}
-    for line, entry in enumerate(entries, 1):
-        used_links = []
-        for change in entry["changes"]:
-            servers |= change.get("servers", {})
-            clients |= change.get("clients", {})
-            stores = stores | {server: stores.get(server, {}) | new for server, new in change.get("stores", {}).items()}
-            siblings = siblings | held_versions(change)
-            for ends, shape in change.get("shapes", {}).items():
-                losses[frozenset(map(int, ends.split()))] = Shape.parse(shape).loss
-            used_links += [frozenset((sender, receiver)) for sender, receiver, _ in change.get("told", ())]
-        if entry["type"] == "ok":
-            yield GoalStep(
-                line=line,
-                text=entry["text"],
-                name=entry["f"],
-                ids=entry["ids"],
-                key=entry.get("key", ""),
-                value=entry.get("value", ""),
-                server=entry.get("server"),
-                version=entry.get("version"),
-                connections=(clients.get(entry["ids"][0]) or []) if entry["ids"] else [],
-                links={server: set(links) for server, links in servers.items() if links is not None},
-                stores=stores,
-                siblings=siblings,
-                has_used_lossy_link=any(losses.get(link, 0) >= 0.5 for link in used_links),
-            )
+def _contests(attempt: Attempt, last: Step) -> Iterator[_Contest]:
+    """Yield the contests that end with a put, the shortest first.
 
-
-def _relay_then_partition(attempt: Attempt) -> Iterator[str]:
-    def is_relay(step: GoalStep) -> bool:
-        return step.links.get(1) == step.links.get(2) == {0}
-
-    relayed = [
-        get
-        for get, put in attempt.with_earlier_puts("get")
-        if (put.server, get.server, get.version) == (1, 2, put.version) and 1 not in get.links[2]
-    ]
-    if not relayed and not any(map(is_relay, attempt.steps)):
-        yield "Servers 1 and 2 must be linked to server 0, but not to each other."
-    if not any(put.server == 1 for put in attempt.puts):
-        yield "No value has been written at server 1."
-    if not relayed:
-        yield "No get at server 2 has read the value from server 1 while their direct link was cut."
-    alone = [step for step in attempt.steps if 0 not in step.links and {1, 2} <= step.links.keys()]
-    if not alone:
-        yield "Server 0 has not been killed while servers 1 and 2 are running."
-    if not any(
-        step in alone and len(step.holders(put) & {1, 2}) == 1 for step, put in attempt.with_earlier_puts("stabilize")
-    ):
-        yield "With server 0 dead, no new value has stayed on one server after stabilize."
-
-
-def _rivals(attempt: Attempt, put: GoalStep) -> list[GoalStep]:
-    """Return the writes to the same key that other servers accepted during the same partition.
-
-    A partition counts as healed once the two servers agree on the key, not when a link is up but carries nothing.
+    A contest begins when the two sides are cut apart. It may continue over a time in which they were linked again,
+    as after a restart, unless they came to agree on the key.
     """
-    others = [other for other in attempt.puts if other.key == put.key and other.server != put.server]
-    healed = {
-        server: [step.line for step in attempt.steps if step.agrees_on(put.key, {server, put.server})]
-        for server in {other.server for other in others}
-    }
-    return [
-        other
-        for other in others
-        if bisect_left(healed[other.server], other.line) == bisect_left(healed[other.server], put.line)
-        and other.is_partitioned
-        and put.is_partitioned
-    ]
+    for other in sorted(server for server in last.state.links if last.state.separates(last.server, server)):
+        contest, is_new = _Contest([last], []), False
+        for step in attempt.before(last):
+            state = step.state
+            agree = state.siblings(last.server, last.key) == state.siblings(other, last.key)
+            if agree or state.can_reach(last.server, other):
+                if is_new and contest.far:
+                    yield _Contest([*contest.near], [*contest.far])
+                if agree:
+                    break
+                is_new = False
+            elif step.name == "put" and step.key == last.key and state.separates(last.server, other):
+                (contest.near if state.can_reach(last.server, step.server) else contest.far).append(step)
+                is_new = True
 
 
-def _wins_across_partition(attempt: Attempt, puts: list[GoalStep], count: int, name: str) -> Iterator[str]:
-    """Check that one of *puts*, which the task calls *name*, has won against *count* rivals."""
-    if not any(step.is_partitioned for step in attempt.steps):
-        yield "The servers have not been partitioned."
-    if not any(len(_rivals(attempt, put)) >= count for put in puts):
-        times = "once on each side" if count == 1 else "twice on one side and once on the other"
-        yield f"No key has been written {times} during the same partition."
-    later = [put for put in puts if sum(rival.line < put.line for rival in _rivals(attempt, put)) >= count]
-    if any(map(attempt.has_won, later)):
-        return
-    if any(_rivals(attempt, put)[-1].line < put.line for put in later):
-        yield f"{capital(name)} is not on both servers."
-    else:
-        yield f"{capital(name)} loses: the other side wrote later."
+def _wins(attempt: Attempt, put: Step, servers: set[int], name: str) -> str | None:
+    """Check that a put, which the task calls *name*, becomes the winner on all *servers* at once."""
+    if any(all(step.state.shows(server, put) for server in servers) for step in attempt.after(put)):
+        return None
+    for later in attempt.after(put, "put"):
+        if later.key == put.key:
+            return f"{name} (line {put.line}) loses to the later write in line {later.line}. Try again."
+    lacking = [f"server {server}" for server in sorted(servers) if not attempt.now.shows(server, put)]
+    return f"{name} (line {put.line}) has not won on {listed(lacking)} yet."
 
 
-def _server_0_wins(attempt: Attempt) -> Iterator[str]:
-    puts = [put for put in attempt.puts if put.server == 0]
-    return _wins_across_partition(attempt, puts, 1, "the value written at server 0")
+def _no_contest(attempt: Attempt, writes: str) -> str:
+    if len(attempt.now.partitions) < 2:
+        return "The servers are not partitioned. Cut them apart, and then write."
+    return f"No key has been written {writes} during the same partition."
 
 
-def _single_write_wins(attempt: Attempt) -> Iterator[str]:
-    return _wins_across_partition(attempt, attempt.puts, 2, "the single write")
+def _server_0_wins(attempt: Attempt) -> str | None:
+    def scenarios() -> Iterator[str | None]:
+        for last in attempt.puts:
+            for contest in _contests(attempt, last):
+                if own := [put for put in contest.near + contest.far if put.server == 0]:
+                    yield _wins(attempt, own[0], contest.servers, "The value written at server 0")
+                    break
+
+    return _judge(scenarios(), _no_contest(attempt, "at server 0 and on the other side"))
 
 
-def _refused_then_answered(attempt: Attempt) -> Iterator[str]:
-    if not attempt.refusals:
-        yield NO_REFUSAL
-    reads = [
-        read
-        for refusal, read in product(attempt.refusals, attempt.reads)
-        if (refusal.ids, refusal.key) == (read.ids, read.key)
-        and refusal.line < read.line
-        and read.server in refusal.connections
-    ]
-    if not reads:
-        yield "The server that was behind has not given the same client a value for that key."
-    if not any(put.server == read.server and put.version == read.version for put, read in product(attempt.puts, reads)):
-        yield "The value that the client read was copied from another server. Find a way without stabilize or gossip."
+def _count_writes(puts: list[Step]) -> str:
+    """Return a phrase such as "twice by client 10"."""
+    words = {1: "once", 2: "twice"}
+    counts = sorted(Counter(put.client for put in puts).items())
+    return listed(f"{words.get(count, f'{count} times')} by client {client}" for client, count in counts)
 
 
-def _two_sessions_differ(attempt: Attempt) -> Iterator[str]:
-    if not attempt.refusals:
-        yield NO_REFUSAL
-    pairs = [
-        (refusal, read)
-        for refusal, read in product(attempt.refusals, attempt.reads)
-        if refusal.ids != read.ids and refusal.key == read.key and read.server in refusal.connections
-    ]
-    if not pairs:
-        yield "No other client has read a value of that key from the server that was behind."
-    if not any(read.server in refusal.holders(read) for refusal, read in pairs):
-        yield "The server's value changed between the two gets. It must hold the same value for both."
+def _single_write_wins(attempt: Attempt) -> str | None:
+    def scenarios() -> Iterator[str | None]:
+        for last in attempt.puts:
+            contests = list(_contests(attempt, last))
+            fitting = [(single, contest.servers) for contest in contests if (single := contest.single_write())]
+            if fitting:
+                yield _wins(attempt, *fitting[0], "The single write")
+            elif contests:
+                near, far = map(_count_writes, contests[0])
+                yield (
+                    f"Up to line {last.line}, that key was written {far} on one side, and {near} on the other. "
+                    "One client must write it twice, and the other once. Try again with a new key."
+                )
+
+    return _judge(scenarios(), _no_contest(attempt, "twice on one side and once on the other"))
 
 
-def _overwrite_elsewhere(attempt: Attempt) -> Iterator[str]:
-    authors = {put.version: put.ids for put in attempt.puts}
-    reads = [read for read in attempt.reads if authors.get(read.version) != read.ids]
-    if not reads:
-        yield "No client has read a value that the other one wrote."
-    overwrites = [
-        put
-        for read, put in product(reads, attempt.puts)
-        if (read.ids, read.key) == (put.ids, put.key)
-        and read.line < put.line
-        and not any(put.server in step.holders(read) for step in attempt.steps)
-    ]
-    if not overwrites:
-        yield "The reader has not overwritten that value at a server that never had it."
-    if not any(map(attempt.has_won, overwrites)):
-        yield "The new value is not on both servers."
+def _overwrite_elsewhere(attempt: Attempt) -> str | None:
+    def scenarios(read: Step) -> Iterator[str | None]:
+        yield (
+            f"Since its get in line {read.line}, client {read.client} has not overwritten that value at a server "
+            "that never had it."
+        )
+        puts = [put for put in attempt.after(attempt.writes[read.version], "put") if put.key == read.key]
+        # At a server that has received one of these, a put overwrites the replacement, not the value that was read.
+        replacements = [put for put in puts if put.server in attempt.reached(read, put)]
+        for put in puts:
+            is_reader = put.client == read.client and put.index > read.index
+            if is_reader and not any(put.server in attempt.reached(write, put) for write in (read, *replacements)):
+                yield _wins(attempt, put, {read.server, *put.state.running}, "The new value")
+
+    reads = [read for read in attempt.reads if attempt.writes.get(read.version, read).client != read.client]
+    return _judge(chain.from_iterable(map(scenarios, reads)), "No client has read a value that the other one wrote.")
 
 
-def _possible_items(cart: str) -> set[str]:
-    """Return the words and emoji of a cart."""
-    return set(WORD_OR_EMOJI.findall(cart))
+# -- the shopping cart -------------------------------------------------------------------------------------
 
 
-def _certain_items(cart: str) -> set[str]:
-    """Return the items without the emoji that are next to words, which may only separate or decorate them."""
-    return {item for part in cart.split("+") for item in WORD.findall(part) or _possible_items(part)}
+class _Conflict(NamedTuple):
+    """Sibling carts, and the step in which a server first held them."""
+
+    step: Step
+    key: str
+    carts: list[set[str]]
+    servers: set[int]
+    """The servers at which the carts were written."""
 
 
-def _items_to_keep(carts: list[str]) -> set[str]:
-    """Return the items of conflicting carts, or none if one cart has them all."""
-    for read_items in (_certain_items, _possible_items):
-        items = [read_items(cart) for cart in carts]
-        if (union := set[str]().union(*items)) not in items:
-            return union
-    return set()
+def _items(put: Step) -> set[str]:
+    """Return what is between the plus signs of a cart."""
+    cart = put.value.replace("\N{VARIATION SELECTOR-16}", "")  # only some keyboards add it to an emoji
+    return {" ".join(item.split()) for item in cart.split("+")} - {""}
 
 
-def _conflict_resolved(attempt: Attempt) -> Iterator[str]:
-    carts = {put.line: put.value for put in attempt.puts}
-    items = {line: _possible_items(cart) for line, cart in carts.items()}
-    conflicts = {(key, tuple(many)) for step in attempt.steps for (_, key), many in step.siblings.items() if many[1:]}
+def _conflicts(attempt: Attempt) -> Iterator[_Conflict]:
+    known = set()
+    for step in attempt.steps:
+        for store in step.state.stores.values():
+            for key, versions in store.items():
+                if len(versions) > 1 and tuple(versions) not in known:
+                    known.add(tuple(versions))
+                    puts = [attempt.writes[version] for version in versions if version in attempt.writes]
+                    yield _Conflict(step, key, [*map(_items, puts)], {put.server for put in puts})
+
+
+def _merges(attempt: Attempt, put: Step, items: set[str], servers: set[int]) -> str | None:
+    """Check that a put has all *items*, and becomes the only version on all *servers*."""
+    if lost := items - _items(put):
+        names = listed(f"“{item[:MAX_VALUE_LENGTH]}”" for item in sorted(lost))
+        return f"The cart in line {put.line} has lost {names}. Keep every item, with + between them."
+    for step in attempt.after(put):
+        if all(step.state.siblings(server, put.key) == [put.version] for server in servers):
+            return None
+    return f"The cart in line {put.line} has all the items, but is not yet the only version on both servers."
+
+
+def _conflict_resolved(attempt: Attempt) -> str | None:
+    conflicts = list(_conflicts(attempt))
     if not conflicts:
-        yield "No server has held siblings. Write the same key at both servers, and only then stabilize."
-    unions = []
-    for key, versions in sorted(conflicts):
-        if union := _items_to_keep([carts.get(version, "") for version in versions]):
-            unions.append((key, max(versions), union))
-    if not unions:
-        yield "One sibling has all the items of the other. Each cart needs an item of its own: a word or an emoji."
-    later = [(put, union) for key, last, union in unions for put in attempt.puts if put.key == key and put.line > last]
-    if not later:
-        yield "No put has replaced the siblings."
-    complete = [put for put, union in later if union <= items[put.line]]
-    if not complete:
-        put, union = later[-1]
-        yield f"The cart in line {put.line} has lost {listed(sorted(union - items[put.line]))}."
-    if not any(
-        len(step.links) > 1 and all(step.siblings.get((server, put.key)) == [put.line] for server in step.links)
-        for step, put in product(attempt.steps, complete)
-    ):
-        yield "The cart with all the items is not yet the only version on both servers."
+        return "No server has held siblings. Write the same key at both servers, and only then stabilize."
+
+    def scenarios(conflict: _Conflict) -> Iterator[str | None]:
+        yield f"No put has replaced the siblings that met in line {conflict.step.line}."
+        # If a merge causes another conflict, the items of that one must be kept too.
+        since = [other for other in conflicts if other.key == conflict.key and other.step.index >= conflict.step.index]
+        for put in attempt.after(conflict.step, "put"):
+            if put.key == conflict.key:
+                carts = [cart for other in since if other.step.index < put.index for cart in other.carts]
+                yield _merges(attempt, put, set[str]().union(*carts), conflict.servers)
+
+    fitting = [one for one in conflicts if any(a - b and b - a for a, b in combinations(one.carts, 2))]
+    no_own_item = "One sibling has all the items of the other. Each cart needs an item of its own."
+    return _judge(chain.from_iterable(map(scenarios, fitting)), no_own_item)
 
 
-def _read_after_restart(attempt: Attempt) -> Iterator[str]:
+# -- sessions ----------------------------------------------------------------------------------------------
+
+
+def _refused_then_answered(attempt: Attempt) -> str | None:
+    def is_answered(refusal: Step) -> str | None:
+        for step in (refusal, *attempt.after(refusal)):
+            if step.name == "stabilize" or step.used_links:
+                cause = "A stabilize ran in" if step.name == "stabilize" else "Gossip copied writes after"
+                return f"{cause} line {step.line}, which the task forbids after the ERR_DEP. Get a new ERR_DEP first."
+            if step.name == "get" and step.version and (step.client, step.server, step.key) == (10, 1, refusal.key):
+                return None
+        return f"Since the ERR_DEP in line {refusal.line}, server 1 has not given client 10 a value for that key."
+
+    refusals = [get for get in attempt.refusals if get.client == 10 and 1 in get.available_servers]
+    return _judge(map(is_answered, refusals), "Client 10 has not got ERR_DEP at server 1.")
+
+
+def _two_sessions_differ(attempt: Attempt) -> str | None:
+    def is_read_by_other(refusal: Step) -> str | None:
+        servers = refusal.available_servers
+        reads = [
+            read
+            for read in attempt.reads
+            if read.client != refusal.client and read.key == refusal.key and read.server in servers
+        ]
+        if not reads:
+            return f"No other client has read a value of that key from the server that refused line {refusal.line}."
+        if not any(refusal.state.shows(read.server, read) for read in reads):
+            first, second = sorted((refusal.line, reads[-1].line))
+            return (
+                f"The server's version of the key changed between the gets in lines {first} and {second}. "
+                "It must be the same for both clients."
+            )
+        return None
+
+    return _judge(map(is_read_by_other, attempt.refusals), NO_REFUSAL)
+
+
+def _refused_without_cut(attempt: Attempt) -> str | None:
+    """The scenario begins with the put of the version that the refused client has seen."""
+    cuts = [cut for cut in attempt.named("breakConnection") if set(cut.ids) <= cut.state.stores.keys()]
+
+    def cut_at(step: Step) -> Step | None:
+        """Return the latest breakConnection that is this step, or whose link is down during it."""
+        for cut in reversed(cuts):
+            one, other = cut.ids
+            is_down = {one, other} <= step.state.running and other not in step.state.links[one]
+            if cut is step or (cut.index < step.index and is_down):
+                return cut
+        return None
+
+    def needs_no_cut(refusal: Step) -> str | None:
+        earlier = attempt.before(refusal)
+        seen = next((step.version for step in earlier if step.version and _same_use(step, refusal)), 0)
+        for step in takewhile(lambda step: step.line >= seen, earlier):
+            if cut := cut_at(step):
+                return (
+                    f"The ERR_DEP in line {refusal.line} doesn't count, since line {cut.line} cut a link between two "
+                    "servers. Start again with a new write, while all links are up."
+                )
+        return None
+
+    missing = _judge(map(needs_no_cut, attempt.refusals), NO_REFUSAL)
+    if missing and (cut := cut_at(attempt.steps[-1])):
+        return f"Line {cut.line} cuts a link between two servers. Restore the link, and start again with a new write."
+    return missing
+
+
+def _same_use(one: Step, other: Step) -> bool:
+    """Return whether two puts or gets have the same client and key."""
+    return (one.client, one.key) == (other.client, other.key)
+
+
+# -- restarts ----------------------------------------------------------------------------------------------
+
+
+def _kills_of_holders(attempt: Attempt) -> list[tuple[Step, Step]]:
+    """Pair each killServer with each put whose value that server held."""
+    return [
+        (kill, put)
+        for kill in attempt.named("killServer")
+        for put in attempt.puts
+        if put.version in kill.state.siblings(kill.ids[0], put.key)
+    ]
+
+
+def _read_after_restart(attempt: Attempt) -> str | None:
+    def is_read_back(kill: Step, put: Step) -> str | None:
+        reads = [read for read in attempt.reads if read.index > kill.index and read.version == put.version]
+        if not reads:
+            return "The value has not been read back since the kill."
+        if not any(read.client == put.client and read.state.connections[put.client] == kill.ids for read in reads):
+            return f"Client {put.client} itself must read the value, while connected only to server {kill.ids[0]}."
+        return None
+
     if not attempt.puts:
-        yield "No value has been written."
-    kills = [(kill, put) for kill, put in attempt.with_earlier_puts("killServer") if kill.ids == [put.server]]
-    if not kills:
-        yield "The server that stored the value has not been killed."
-    reads = [
-        (kill, read)
-        for (kill, put), read in product(kills, attempt.reads)
-        if read.version == put.version and kill.line < read.line
-    ]
-    if not reads:
-        yield "The value has not been read back since the kill."
-    if not any(read.connections == kill.ids for kill, read in reads):
-        yield "The client that read the value must be connected only to the server that was killed."
+        return "No value has been written."
+    kills = [(kill, put) for kill, put in _kills_of_holders(attempt) if kill.state.connections[put.client] == kill.ids]
+    no_kill = "No server has been killed while it held a client's value and was that client's only server."
+    return _judge((is_read_back(kill, put) for kill, put in kills), no_kill)
 
 
-def _refused_without_cut(attempt: Attempt) -> Iterator[str]:
-    cuts = [step for step in attempt.named("breakConnection") if set(step.ids) <= step.stores.keys()]
-    if cuts and not any(refusal.line < cuts[0].line for refusal in attempt.refusals):
-        yield f"Line {cuts[0].line} cuts a link between two servers. Click the line before it, and go on from there."
-    if not attempt.refusals:
-        yield NO_REFUSAL
+def _only_copy_recovered(attempt: Attempt) -> str | None:
+    def recovers(kill: Step, put: Step) -> str | None:
+        (server,) = kill.ids
+        joins = [join for join in attempt.after(kill, "joinServer") if join.ids == kill.ids]
+        if joins and server in joins[0].state.holders(put):
+            return None
+        return f"Since line {kill.line}, server {server} has not restarted with the write of line {put.line}."
+
+    kills = [(kill, put) for kill, put in _kills_of_holders(attempt) if kill.state.holders(put) == set(kill.ids)]
+    no_kill = "No server has been killed while it had the only copy of a write. A copy on a dead server counts too."
+    return _judge((recovers(kill, put) for kill, put in kills), no_kill)
 
 
-def _star_without_hub(attempt: Attempt) -> Iterator[str]:
-    star = {0: {1, 2, 3, 4}, 1: {0}, 2: {0}, 3: {0}, 4: {0}}
-    if not any(step.links == star for step in attempt.steps):
-        yield "Servers 1 to 4 must each be linked to server 0, and to no other server."
-    if not any(step.links.keys() == star[0] for step in attempt.steps):
-        yield "No kill has cut server 1 off from the other three, with all four still running."
-    if not any(
-        step.links.keys() == star[0] and step.holders(put) == {1}
-        for step, put in attempt.with_earlier_puts("stabilize")
-    ):
-        yield "No write has stayed on server 1 alone after stabilize."
+# -- possible outputs --------------------------------------------------------------------------------------
 
 
-def _only_copy_recovered(attempt: Attempt) -> Iterator[str]:
-    if not any(kill.ids == [put.server] for kill, put in attempt.with_earlier_puts("killServer")):
-        yield "No server has been killed after accepting a write."
-    if not any(step.holders(put) == set(step.ids) for step, put in attempt.with_earlier_puts("joinServer")):
-        yield "No server has restarted with a write that no other server has."
+def _is_given_put(step: Step) -> bool:
+    return step.name == "put" and (step.client, step.server, step.key, step.value) == (5, 0, "k", "v")
 
 
-def _lossy_then_broken(attempt: Attempt) -> Iterator[str]:
-    if not any(step.has_used_lossy_link for step in attempt.steps):
-        yield "No write has crossed a link with 50% loss. To make one, type `shapeConnection 0 1 20ms 5ms 50%`."
-    if not any(0 < len(step.holders(put)) < len(step.links) for step, put in attempt.with_earlier_puts("stabilize")):
-        yield "No write has stayed on one side of a broken link after stabilize."
+def _is_given_get(step: Step) -> bool:
+    return step.name == "get" and (step.client, step.key) == (6, "k")
 
 
-def _stays_in_pair(attempt: Attempt) -> Iterator[str]:
-    split = [step for step in attempt.steps if [len(part) for part in find_partitions(step.links)] == [2, 2]]
-    if not split:
-        yield "The servers have not been split into two pairs."
-    if not any(step in split and len(step.holders(put)) == 2 for step, put in attempt.with_earlier_puts("stabilize")):
-        yield "No write has stayed within one pair after stabilize."
+def _can_affect_k(step: Step) -> bool:
+    return step.name not in (None, "get", "printStore") and step.key in ("", "k")
 
 
-def _only_output(expected: str, attempt: Attempt) -> Iterator[str]:
-    """Check that client 6's latest read after client 5's write has one possible answer, even with gossip."""
-    gets = [
-        get
-        for get, put in attempt.with_earlier_puts("get")
-        if (put.ids, put.key, get.ids, get.key) == ([5], "k", [6], "k")
-    ]
-    if not gets:
-        yield "The script needs `put 5 k v` and, after it, `get 6 k`, and both must succeed."
-        return
-    before = [step for step in attempt.steps if step.line < gets[-1].line and step.name not in ("get", "printStore")]
-    script = "".join(f"{step.text}\n" for step in (*before, gets[-1]))
-    possible = outcomes(script.encode(), limit=2, steps=MAX_SEARCH_STEPS)
-    for other in sorted(possible.stdouts - {f"{expected}\n".encode()}):
-        yield f"The get in line {gets[-1].line} can print {other.decode().strip()}. Click a line to go on from there."
-    if not possible.is_complete:
-        yield "The script is too long to list its possible outputs. One added command is enough."
+def _added_commands(attempt: Attempt, get: Step) -> list[Step]:
+    """Return the commands that were added for this get. An earlier try counts only if its rewiring remains."""
+
+    def is_rewired(step: Step) -> bool:
+        connections = step.state.connections
+        return step.state.links != {0: {1}, 1: {0}} or (connections.get(5), connections.get(6)) != ([0], [1])
+
+    earlier = attempt.before(get)
+    joins = attempt.named("joinServer") + attempt.named("joinClient")
+    given = [next((join for join in joins if join.ids == ids), None) for ids in ([0], [1], [5, 0], [6, 1])]
+    this_try = takewhile(lambda step: not _is_given_put(step) and not _is_given_get(step), earlier)
+    moves = [step for step in this_try if step.name in ("put", "stabilize")]
+    rewirings = [step for step in takewhile(is_rewired, earlier) if step.name not in ("put", "stabilize")]
+    return [step for step in moves + rewirings if _can_affect_k(step) and step not in given]
 
 
-GOALS: dict[str, list[Callable[[Attempt], Iterator[str]]]] = {
+@lru_cache(maxsize=256)
+def _possible_outputs(script: str) -> Outcomes:
+    """Cached, because the page asks again after every command."""
+    return outcomes(script.encode(), limit=2, steps=MAX_SEARCH_STEPS)
+
+
+def _only_output(expected: str, attempt: Attempt) -> str | None:
+    def prints_only_expected(get: Step) -> str | None:
+        if get.server != 1 and not get.is_refused:
+            return f"Server {get.server} answered the get in line {get.line}, but client 6 must use server 1."
+        if len(added := _added_commands(attempt, get)) > 1:
+            first, second, *_ = sorted(step.line for step in added)
+            return f"Lines {first} and {second} each add a command, but the task allows only one. {back}"
+        commands = [*filter(_can_affect_k, attempt.steps[: get.index]), get]
+        possible = _possible_outputs("".join(f"{step.text}\n" for step in commands))
+        if others := possible.stdouts - {f"{expected}\n".encode()}:
+            return f"The get in line {get.line} can print {printable(min(others).decode().strip(), 40)}. {back}"
+        return None if possible.is_complete else f"The script is too long to list its possible outputs. {back}"
+
+    back = "Click an earlier line to go on from there."
+    put = next(filter(_is_given_put, attempt.puts), attempt.steps[-1])
+    no_get = "The script needs `put 5 k v` at server 0 and, after it, `get 6 k`, and both must succeed."
+    return _judge(map(prints_only_expected, filter(_is_given_get, attempt.after(put))), no_get)
+
+
+GOALS: dict[str, list[Callable[[Attempt], str | None]]] = {
     "1-partition": [_relay_then_partition, _server_0_wins],
     "2-sessions": [_refused_then_answered, _two_sessions_differ],
     "shopping-cart": [_conflict_resolved],
@@ -374,7 +487,7 @@ GOALS: dict[str, list[Callable[[Attempt], Iterator[str]]]] = {
     "4-revival": [_read_after_restart, _refused_without_cut],
     "5-chain": [_star_without_hub],
     "6-lost-disk": [_only_copy_recovered],
-    "7-slow-links": [_lossy_then_broken],
+    "7-slow-links": [_lossy_and_broken],
     "8-rumours": [_stays_in_pair],
     "9-outcomes": [partial(_only_output, "k:ERR_KEY"), partial(_only_output, "k:v")],
 }
@@ -383,4 +496,4 @@ GOALS: dict[str, list[Callable[[Attempt], Iterator[str]]]] = {
 
 def find_missing_part(exercise: Exercise, entries: Sequence[Json]) -> str | None:
     """Describe the first part of an exercise that a script's executed entries have not done, or return None."""
-    return next(GOALS[exercise.lesson][exercise.number](Attempt(entries)), None)
+    return GOALS[exercise.lesson][exercise.number](Attempt(entries))

@@ -1,4 +1,4 @@
-"""Where lessons stop, and whether exercises count as solved."""
+"""Where lessons stop, and whether the sample solutions work. test_goals.py has other attempts."""
 
 from __future__ import annotations
 
@@ -15,39 +15,6 @@ from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
 from tools.play.live_script import LiveScript
 
 EXERCISES = {f"{name}/{one.number + 1}": one for name, lesson in catalogue().items() for one in lesson.exercises}
-
-NEXT_PARTITION = "createConnection 0 1\nstabilize\nbreakConnection 0 1\n"
-
-NEAR_MISSES = [
-    ("1-partition/1", "breakConnection 1 2", "", "but not to each other"),
-    ("1-partition/1", "killServer 0", "", "Server 0 has not been killed"),
-    ("1-partition/2", "breakConnection 0 1", "", "not been partitioned"),
-    ("1-partition/2", "put 10 menu salad", "put 10 menu salad\nput 11 menu pie", "the other side wrote later"),
-    ("1-partition/2", "put 10", f"{NEXT_PARTITION}put 10", "once on each side"),
-    ("2-sessions/1", "put 11 password friend", "createConnection 0 1\nstabilize", "copied from another server"),
-    ("2-sessions/1", "put 11 password friend", "", "has not given the same client a value"),
-    ("2-sessions/2", "joinClient 6 1", "joinClient 6 0", "No other client"),
-    ("2-sessions/2", "get 6 key", "put 6 key own\nget 6 key", "changed between the two gets"),
-    ("shopping-cart/1", "put 11 cart ham", "createConnection 0 1\nstabilize\nput 11 cart ham", "No server has held"),
-    ("shopping-cart/1", "put 11 cart ham", "put 11 cart ham+fig", "an item of its own"),
-    ("shopping-cart/1", "put 10 cart fig+ham", "", "No put has replaced"),
-    ("shopping-cart/1", "fig+ham", "fig", "has lost ham"),
-    ("shopping-cart/1", "fig+ham", "fig+ham\nbreakConnection 0 1", "not yet the only version"),
-    ("3-concurrent-writes/1", "put 10 colour orange", "", "twice on one side"),
-    ("3-concurrent-writes/1", "stabilize", "", "not on both servers"),
-    ("3-concurrent-writes/1", "put 11", f"{NEXT_PARTITION}put 10 colour pink\nput 11", "twice on one side"),
-    ("3-concurrent-writes/2", "get 11 colour", "", "No client has read"),
-    ("4-revival/1", "killServer 0", "", "has not been killed"),
-    ("4-revival/2", "killServer 1", "breakConnection 0 1", "Line 4 cuts a link"),
-    ("5-chain/1", "killServer 0", "killServer 2", "No kill has cut server 1 off"),
-    ("6-lost-disk/1", "killServer 1", "", "No server has been killed"),
-    ("7-slow-links/1", "50%", "1%", "50% loss"),
-    ("8-rumours/1", "breakConnection 1 3", "", "two pairs"),
-    ("9-outcomes/1", "breakConnection 0 1", "", "can print k:v"),
-    ("9-outcomes/1", "breakConnection 0 1", "killServer 0", "both must succeed"),
-    ("9-outcomes/2", "stabilize", "", "can print k:ERR_KEY"),
-]
-"""An exercise, a replacement after which its solution no longer does what the task asks, and what is then missing."""
 
 
 def execute(lines: list[str]) -> list[dict[str, Any]]:
@@ -88,43 +55,6 @@ def test_solution_is_accepted(name: str) -> None:
     assert {entry["type"] for entry in entries} == {"ok"}
     assert find_missing_part(exercise, entries) is None
     assert all(find_missing_part(exercise, entries[:count]) for count in range(len(entries) // 2 + 1))
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(("name", "old", "new", "missing"), NEAR_MISSES)
-def test_near_miss_says_what_is_missing(name: str, old: str, new: str, missing: str) -> None:
-    lines = "\n".join(EXERCISES[name].commands).replace(old, new).split("\n")
-    assert missing in (find_missing_part(EXERCISES[name], execute(lines)) or "solved")
-
-
-@pytest.mark.long
-def test_session_exercise_needs_no_partition() -> None:
-    exercise = EXERCISES["2-sessions/1"]
-    moves = ["put 10 k a", "createConnection 10 1", "breakConnection 10 0", "get 10 k", "put 11 k b", "get 10 k"]
-    assert find_missing_part(exercise, execute([*exercise.setup(), *moves])) is None
-
-
-@pytest.mark.long
-def test_writes_stay_rivals_over_a_restart() -> None:
-    exercise = EXERCISES["1-partition/2"]
-    script = "\n".join(exercise.commands).replace("put 10", "killServer 1\njoinServer 1\nbreakConnection 0 1\nput 10")
-    assert find_missing_part(exercise, execute(script.split("\n"))) is None
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("one", "other", "merged", "missing"),
-    [
-        ("🍎", "🥚", "🥚🍎", "solved"),
-        ("tea, 🍎", "tea, 🥚", "tea+🍎", "has lost 🥚."),
-        ("fig+🇫🇷+👩🏽\u200d🍳", "ham+☕\ufe0f", "fig ham ☕", "has lost 🇫🇷 and 👩🏽\u200d🍳."),
-        ("tea🔸fig", "[tea, ham]", "tea & fig/ham", "solved"),
-    ],
-)
-def test_items_of_a_cart(one: str, other: str, merged: str, missing: str) -> None:
-    exercise = EXERCISES["shopping-cart/1"]
-    moves = [f"put 10 cart {one}", f"put 11 cart {other}", "stabilize", f"put 10 cart {merged}", "stabilize"]
-    assert missing in (find_missing_part(exercise, execute([*exercise.setup(), *moves])) or "solved")
 
 
 def test_lesson_keeps_its_line_numbers(play: PlayProcess) -> None:
