@@ -10,16 +10,13 @@ occur in one run. For example:
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from checking.outcomes.knowledge import Chain, ScheduledExchange
+from checking.outcomes.knowledge import Chain
 from checking.outcomes.plan import Death, Plan, possible_deaths
 from checking.outcomes.scenario import LineAnswers, Scenario
 from checking.outcomes.schedules import shorten
-from checking.outcomes.search import (
-    STEPS,
-)
+from checking.outcomes.search import STEPS
 from checking.outcomes.walk import can_print, find_outputs
 
 __all__ = ["LIMIT", "LineAnswers", "Outcome", "Outcomes", "outcomes"]
@@ -32,16 +29,21 @@ class Outcome(NamedTuple):
     """One output, with crashes and exchanges that produce it."""
 
     stdout: bytes
-    plan: Plan
+    scenario: Scenario
     deaths: tuple[Death, ...]
     exchanges: Chain
     """Not necessarily minimal; see `schedule`."""
     is_example: bool = False
     """Whether it belongs to an incomplete list."""
 
+    @property
+    def plan(self) -> Plan:
+        """What the script does, given the crashes."""
+        return self.scenario.plan
+
     def schedule(self) -> Chain:
         """Return a short schedule of exchanges for this output. Less effort is spent on an example."""
-        return shorten(self.plan, self.stdout, self.exchanges, is_example=self.is_example)
+        return shorten(self.scenario, self.stdout, self.exchanges, is_example=self.is_example)
 
 
 class Outcomes(NamedTuple):
@@ -106,7 +108,7 @@ def outcomes(
         scenario = Scenario(script, dead, gossip) if dead else first
         result = find_outputs(scenario, limit, steps)
         for stdout, state in result.outputs.items():
-            found.setdefault(stdout, Outcome(stdout, scenario.plan, dead, (*_joined(state.past), *state.exchanges)))
+            found.setdefault(stdout, Outcome(stdout, scenario, dead, state.schedule))
         is_complete = is_complete and result.is_complete and len(found) <= limit
         at_least = max(at_least, result.at_least, len(found))
         if not is_complete and at_least > 1:
@@ -122,8 +124,3 @@ def outcomes(
         deaths,
         gossip,
     )
-
-
-def _joined(chains: Iterable[Chain]) -> Iterator[ScheduledExchange]:
-    for chain in chains:
-        yield from chain

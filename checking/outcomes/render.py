@@ -5,15 +5,13 @@ from __future__ import annotations
 import html
 import json
 import re
-from bisect import bisect_right
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from checking.outcomes.analysis import LineAnswers, Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
-from checking.outcomes.plan import Get, Plan
-from checking.outcomes.schedules import play
+from checking.outcomes.plan import GAP, Plan
 from formats.omissions import more
 from formats.text import clean, printable, to_text
 
@@ -118,12 +116,7 @@ def _when(plan: Plan, time: int) -> str:
 
 def _lines_around(plan: Plan, time: int) -> tuple[int, int]:
     """Return the line numbers of the events just before and after a time, with 0 for none."""
-    events = [(change.time, change.line) for change in plan.changes]
-    for step in plan.steps:
-        events += [(ask.time, step.line) for ask in step.asks] if isinstance(step, Get) else [(step.time, step.line)]
-    events.sort()
-    index = bisect_right(events, (time, 0))
-    return events[index - 1][1], events[index][1] if index < len(events) else 0
+    return plan.event_lines[time // GAP], plan.event_lines[time // GAP + 1]
 
 
 def _decoded(raw: bytes) -> str:
@@ -180,9 +173,8 @@ def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
     if is_shown:
         schedule = outcome.schedule()
         fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule]
-        if not any(exchange.only_put for exchange in schedule):
-            printed = play(outcome.plan, schedule)
-            fields["printed"] = [{"line": line, "text": to_text(text)} for line, text in printed.items()]
+        printed = outcome.scenario.run(schedule)
+        fields["printed"] = [{"line": line, "text": to_text(b"".join(lines))} for line, lines in printed]
     return fields
 
 

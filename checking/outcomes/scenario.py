@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from functools import cache
-from itertools import islice
+from collections.abc import Iterator
+from functools import cache, cached_property
 from typing import NamedTuple
 
-from checking.outcomes.knowledge import Projection
+from checking.outcomes.knowledge import Chain, Knowledge, Projection, select
 from checking.outcomes.plan import Death, Get, PlanStep, Print, Put, make_plan
 from checking.outcomes.search import (
+    BEHIND,
     FEW_STEPS,
     STEPS_FOR_ALL_LINES,
+    STEPS_PER_GET,
     STEPS_PER_LINE,
     Budget,
     BudgetExhaustedError,
     OutcomeSearch,
     SearchState,
+    live_puts,
 )
 from model import CHUNK_BYTES
 
@@ -50,10 +53,14 @@ Lines = tuple[bytes, ...]
 """Lines of output. Equal answers share one object, so that a large value is neither copied nor hashed again."""
 
 
-class _Read(NamedTuple):
-    """A get, and the number of the same client's last put to its key (0 for none)."""
+class _Reader(NamedTuple):
+    """A client that reads a key, and the number of its last put to that key (0 for none).
 
-    get: Get
+    That put is newer than anything that the client has read before, so its earlier gets don't affect the later ones.
+    """
+
+    client: int
+    key: bytes
     own_put: int
 
 
@@ -72,12 +79,10 @@ class Scenario:
             for line, answers in self._answers.items()
         }
         self._output_line = cache(lambda key, value: key + b":" + value + b"\n")
+        self._fixed_store = cache(self._make_fixed_store)
+        self.open_puts = cache(self._find_open_puts)
         self.size = len(self.plan.steps) + sum(map(len, self._answers.values()))
         """The number of steps and answers, which measures the cost of executing the script once."""
-
-    def projection(self, live: list[Put]) -> Projection:
-        """Return the plan restricted to some of its puts."""
-        return Projection(self.plan, live, self._gossip, CHUNK_BYTES)
 
     # -- the answers of each line --------------------------------------------------------------------------
 
@@ -86,23 +91,23 @@ class Scenario:
         puts: dict[bytes, list[Put]] = {}
         for put in self.plan.puts:
             puts.setdefault(put.key, []).append(put)
-        projection_of = cache(lambda key: self.projection(puts[key]))
+        projection_of = cache(lambda key: Projection(self.plan, puts[key], self._gossip, self.is_chunked))
         own_puts: dict[tuple[int, bytes], int] = {}
         written: set[bytes] = set()
-        sessions: dict[tuple[int, bytes], list[_Read]] = {}
+        readers: dict[_Reader, list[Get]] = {}
         for step in self.plan.steps:
             if isinstance(step, Put):
                 own_puts[step.client, step.key] = step.number
                 written.add(step.key)
             elif isinstance(step, Get):
                 answers[step.line] = {step.key: set() if step.key in puts else {0}}
-                session = step.client, step.key
-                sessions.setdefault(session, []).append(_Read(step, own_puts.get(session, 0)))
+                reader = _Reader(step.client, step.key, own_puts.get((step.client, step.key), 0))
+                readers.setdefault(reader, []).append(step)
             elif isinstance(step, Print):
                 answers[step.line] = {key: self._printed(projection_of(key), step, key) for key in sorted(written)}
-        for (client, key), reads in sessions.items():
-            if key in puts:
-                self._find_gets(projection_of(key), client, key, reads, answers)
+        for reader, gets in readers.items():
+            if reader.key in puts:
+                self._find_gets(projection_of(reader.key), reader, gets, answers)
         return answers
 
     def _printed(self, projection: Projection, step: Print, key: bytes) -> set[int]:
@@ -110,25 +115,25 @@ class Scenario:
         initial_budget = search.budget.left
         found: set[int] = set()
         try:
-            found.update(versions[0] for _, versions in search.prints(SearchState(), step, [key]))
+            found.update(version for _, version in search.holds(SearchState(), step.server, step.time, key, 0))
         except BudgetExhaustedError:
             self._undecided.add(step.line)
         self._steps -= initial_budget - search.budget.left
         return found
 
-    def _budget(self) -> Budget:
-        return Budget(STEPS_PER_LINE if self._steps > 0 else FEW_STEPS)
+    def _budget(self, gets: int = 0) -> Budget:
+        return Budget((STEPS_PER_LINE if self._steps > 0 else FEW_STEPS) + STEPS_PER_GET * gets)
 
-    def _find_gets(self, projection: Projection, client: int, key: bytes, reads: list[_Read], answers: Answers) -> None:
-        """Add the possible answers of one client's gets of one key to *answers*."""
-        search = OutcomeSearch(projection, self._budget(), [(client, key)])
+    def _find_gets(self, projection: Projection, reader: _Reader, gets: list[Get], answers: Answers) -> None:
+        """Add the possible answers of one reader's gets to *answers*."""
+        search = OutcomeSearch(projection, self._budget(len(gets)), [(reader.client, reader.key)])
         initial_budget = search.budget.left
         try:
-            _follow_session(search, projection, reads, answers, is_exhaustive=True)
+            _follow_session(search, projection, reader, gets, answers, is_exhaustive=True)
         except BudgetExhaustedError:
-            self._undecided.update(read.get.line for read in reads)
-            cheap_search = OutcomeSearch(projection, Budget(FEW_STEPS), [(client, key)])
-            _follow_session(cheap_search, projection, reads, answers, is_exhaustive=False)
+            self._undecided.update(get.line for get in gets)
+            cheap_search = OutcomeSearch(projection, Budget(0), [(reader.client, reader.key)])
+            _follow_session(cheap_search, projection, reader, gets, answers, is_exhaustive=False)
         self._steps -= initial_budget - search.budget.left
 
     def lines(self) -> list[LineAnswers]:
@@ -166,45 +171,115 @@ class Scenario:
         """Return the keys for which a step may have several answers."""
         return self._open_keys.get(step.line, [])
 
-    def output(self, step: PlanStep, versions: tuple[int, ...]) -> Lines:
-        """Return a step's output, given the versions of its open keys."""
-        chosen = dict(zip(self.open_keys(step), versions, strict=True))
-        printed = []
-        for key, possible in self._answers.get(step.line, {}).items():
-            (version,) = (chosen[key],) if key in chosen else possible
-            value = self._answer_text(step, version)
-            if value is not None:
-                printed.append(self._output_line(key, value))
-        return tuple(printed)
+    @cached_property
+    def projection(self) -> Projection:
+        """The plan restricted to the puts that can affect the output: those to the open keys of a later step."""
+        return Projection(self.plan, live_puts(self.plan, self.open_keys), self._gossip, self.is_chunked)
 
-    def only_version(self, step: Get) -> int:
-        """Return the version of a get that has only one possible answer."""
+    @cached_property
+    def sessions(self) -> list[tuple[int, bytes]]:
+        """The (client, key) pairs that have a get with several answers."""
+        return [(step.client, step.key) for step in self.plan.steps if isinstance(step, Get) and self.open_keys(step)]
+
+    @cached_property
+    def _live_lines(self) -> list[tuple[bytes, bytes]]:
+        return [(put.key, self._output_line(put.key, put.value)) for put in self.projection.live]
+
+    def _find_open_puts(self, step: Print) -> int:
+        """Return the set of the earlier puts to the open keys of a printStore."""
+        puts = 0
+        for key in self.open_keys(step):
+            puts |= self.projection.newer(key, 0)
+        return puts & self.projection.written(step.time)
+
+    def hidden_puts(self, stdout: Lines) -> int:
+        """Return the set of the puts that no printStore can have known, if the script prints these lines."""
+        printed, shown = set(stdout), 0
+        for position, (_, line) in enumerate(self._live_lines):
+            shown |= (line in printed) << position
+        return self.projection.updates((1 << len(self._live_lines)) - 1, shown)
+
+    def output(self, step: Get | Print, answer: int) -> Lines:
+        """Return a step's output. *answer* is a get's version, or the set of the open puts that a printStore knows."""
+        if isinstance(step, Get):
+            return (self._output_line(step.key, self._answer_text(step, answer)),)
+        store = self._fixed_store(step).copy()
+        store.update(select(self._live_lines, answer))
+        return tuple(filter(None, store.values()))
+
+    def _make_fixed_store(self, step: Print) -> dict[bytes, bytes]:
+        """Return the line that a printStore has for each key, which is empty if the key is open or absent."""
+        store = {}
+        for key, versions in self._answers[step.line].items():
+            version = max(versions, default=0)
+            store[key] = self._output_line(key, self._answer_text(step, version)) if version else b""
+        return store | dict.fromkeys(self.open_keys(step), b"")
+
+    def only_answer(self, step: Get | Print) -> int:
+        """Return the argument of `output` for a step without open keys."""
+        if isinstance(step, Print):
+            return 0
         (version,) = self._answers[step.line][step.key]
         return version
 
+    def run(self, schedule: Chain) -> Iterator[tuple[int, Lines]]:
+        """Yield the number and the output of each line that reads, in the run that has exactly these exchanges."""
+        knowledge = self.projection.knowledge_of_run(schedule)
+        seen: dict[tuple[int, bytes], int] = {}
+        for step in self.plan.steps:
+            if isinstance(step, Put):
+                seen[step.client, step.key] = step.number
+            elif isinstance(step, Print):
+                yield step.line, self.output(step, knowledge.at(step.server, step.time) & self.open_puts(step))
+            elif isinstance(step, Get):
+                minimum = seen.get((step.client, step.key), 0)
+                version = self._read(knowledge, step, minimum) if self.open_keys(step) else self.only_answer(step)
+                seen[step.client, step.key] = max(minimum, version)
+                yield step.line, self.output(step, version)
+
+    def stdout(self, schedule: Chain) -> bytes:
+        """Return the output of the run that has exactly these exchanges."""
+        return b"".join([line for _, lines in self.run(schedule) for line in lines])
+
+    def _read(self, knowledge: Knowledge, step: Get, minimum: int) -> int:
+        """Return the version of the first server that has at least *minimum*, or BEHIND."""
+        for time, server in step.asks:
+            if (version := self.projection.version(knowledge.at(server, time), step.key)) >= minimum:
+                return version
+        return BEHIND
+
 
 def _follow_session(
-    search: OutcomeSearch, projection: Projection, reads: list[_Read], answers: Answers, is_exhaustive: bool
+    search: OutcomeSearch,
+    projection: Projection,
+    reader: _Reader,
+    gets: list[Get],
+    answers: Answers,
+    is_exhaustive: bool,
 ) -> None:
-    """Add answers of one session's gets to *answers*. An exhaustive search raises BudgetExhaustedError.
+    """Add answers of one reader's gets to *answers*. An exhaustive search raises BudgetExhaustedError.
 
     Otherwise each get has a small budget of its own, and continues from just one state. That may miss answers, but
     every answer that it finds is possible.
+
+    A get needn't be remembered if its first server answers it and is the first of the next get too. That server's
+    version can only grow, so it satisfies the session then, whatever it has answered now.
     """
-    states = {SearchState(): None}
+    states = [search.reads(SearchState(), gets[0], reader.own_put)]
     previous_epoch = None
-    for get, own_put in reads:
-        states = {search.reads(state, get, own_put): None for state in states}
+    for get, following in zip(gets, [*gets[1:], gets[-1]], strict=True):
         epoch = projection.epoch_at(get.asks[0].time)
-        after: dict[SearchState, None] = {}
+        if epoch is not previous_epoch:
+            states = [search.start_epoch(state, epoch) for state in states]
         if not is_exhaustive:
-            states, search.budget.left = dict.fromkeys(islice(states, 1)), FEW_STEPS
+            states, search.budget.left = states[:1], STEPS_PER_GET + FEW_STEPS // len(gets)
+        stays = following.asks[0].server == get.asks[0].server
+        after: list[SearchState] = []
         try:
-            if epoch is not previous_epoch:
-                states = {search.start_epoch(state, epoch): None for state in states}
-            for state in states:
+            for state in dict.fromkeys(states) if len(states) > 1 else states:
+                is_forgotten = stays and search.is_satisfied_at_once(state, get)
                 for successor, version in search.gets(state, get):
-                    after[successor] = None
+                    after.append(state if is_forgotten else successor)
                     answers[get.line][get.key].add(version)
         except BudgetExhaustedError:
             if is_exhaustive:

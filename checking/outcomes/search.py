@@ -25,6 +25,9 @@ server know more, whatever other exchanges exist or are added later. Only paths 
 
 In a fully connected cluster there is thus one path per version, and few states however many writes there are.
 
+A printStore shows many keys at once. The search first chooses the newest put that reaches the server, since its path
+brings older ones along. It then does the same for the older puts that are still missing, until it chooses none.
+
 Three more things keep the search small. First, the possible answers of a single line depend only on its key and client.
 Only lines with several possible answers, and the writes to their keys, take part in the search for whole outputs,
 because an answer that every run gives rules nothing out. Second, a stabilize that makes all servers identical lets the
@@ -34,10 +37,13 @@ search forget all earlier exchanges. Third, equal states are merged.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator
+from functools import partial
+from itertools import chain
 from typing import NamedTuple
 
-from checking.outcomes.knowledge import Chain, Epoch, Knowledge, PathFinder, Projection, normalize_times
+from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Projection, after_newest, normalize_times
+from checking.outcomes.paths import PathFinder
 from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Stabilize
 
 BEHIND = -1
@@ -48,13 +54,16 @@ STEPS = 400_000
 """The budget of the search for whole outputs."""
 
 STEPS_PER_LINE = 50_000
-"""The budget for finding the answers of one client for one key."""
+"""The budget for finding one key's answers in a printStore, or in a client's gets between two of its puts."""
 
 STEPS_FOR_ALL_LINES = 500_000
 """The total budget of those searches."""
 
 FEW_STEPS = 1_000
 """The budget of each such search once the total is used up."""
+
+STEPS_PER_GET = 10
+"""What each get adds to the budget of its search."""
 
 
 class BudgetExhaustedError(Exception):
@@ -97,6 +106,20 @@ class SearchState(NamedTuple):
         """The total number of exchanges."""
         return len(self.exchanges) + sum(map(len, self.past))
 
+    @property
+    def schedule(self) -> Chain:
+        """The exchanges of all epochs."""
+        return (*chain.from_iterable(self.past), *self.exchanges)
+
+    def limited(self, server: int, time: int, unknown: int) -> SearchState:
+        """Return the state after the observation that a server knows none of a set of puts."""
+        if not unknown:
+            return self
+        limits = self.limits
+        if limits and limits[-1].time == time:  # the keys of a printStore share one limit
+            limits, unknown = limits[:-1], unknown | limits[-1].unknown
+        return SearchState(self.exchanges, (*limits, Limit(server, time, unknown)), self.seen, self.past)
+
     def seen_by(self, session: int) -> int:
         """Return the newest version that a session has seen, or 0."""
         return self.seen[session] if session < len(self.seen) else 0
@@ -108,6 +131,13 @@ class SearchState(NamedTuple):
         seen = [*self.seen, *[0] * (session + 1 - len(self.seen))]
         seen[session] = version
         return self._replace(seen=tuple(seen))
+
+
+class _Run(NamedTuple):
+    """A state, and what the servers know in it."""
+
+    state: SearchState
+    knowledge: Knowledge
 
 
 class OutcomeSearch:
@@ -134,7 +164,6 @@ class OutcomeSearch:
         self._keep_past = keep_past
         self._max_exchanges = max_exchanges
         self._with_surplus = with_surplus
-        self._latest: dict[tuple[int, Chain], Knowledge] = {}  # a cache of one entry, by the start of the epoch
 
     # -- steps without output ----------------------------------------------------------------------------
 
@@ -170,7 +199,7 @@ class OutcomeSearch:
         for ask in step.asks:
             behind: list[SearchState] = []
             for before in waiting:
-                for after, version in self._holds(before, ask.server, ask.time, step.key, seen):
+                for after, version in self.holds(before, ask.server, ask.time, step.key, seen):
                     if version == BEHIND:
                         behind.append(after)
                     else:
@@ -183,77 +212,77 @@ class OutcomeSearch:
         """Return the state after a get has returned *version*, which may be BEHIND."""
         return state.sees(self._sessions[step.client, step.key], version) if self.tracks(step) else state
 
-    def prints(
-        self, state: SearchState, step: Print, keys: Sequence[bytes]
-    ) -> Iterator[tuple[SearchState, tuple[int, ...]]]:
-        """Yield each possible result of a printStore: the next state, and the version of each of *keys*.
+    def is_satisfied_at_once(self, state: SearchState, step: Get) -> bool:
+        """Return whether the first server of a get satisfies the session, whatever exchanges are added."""
+        time, server = step.asks[0]
+        known = self._run(state, time).knowledge.at(server, time)
+        return self._projection.version(known, step.key) >= state.seen_by(self._sessions[step.client, step.key])
+
+    def prints(self, state: SearchState, step: Print, puts: int) -> Iterator[tuple[SearchState, int]]:
+        """Yield each possible result of a printStore: the next state, and which of the set *puts* the server knows.
 
         There may be exponentially many, so the search is depth-first, and the caller can stop at any time.
         """
-        if not keys:
-            yield state, ()
-            return
-        versions = [0] * len(keys)
-        stack = [self._holds(state, step.server, step.time, keys[0], 0)]  # the remaining choices for each key
+        _, time, server = step
+        stack = [(iter([self._run(state, time)]), puts)]  # the remaining choices, and the puts that they choose from
         while stack:
-            if (choice := next(stack[-1], None)) is None:
+            choices, wanted = stack[-1]
+            if (run := next(choices, None)) is None:
                 stack.pop()
                 continue
-            after, versions[len(stack) - 1] = choice
-            if len(stack) == len(keys):
-                yield after, tuple(versions)
-            else:
-                stack.append(self._holds(after, step.server, step.time, keys[len(stack)], 0))
+            known = run.knowledge.at(server, time)
+            if len(stack) > 1:
+                wanted &= ~after_newest(wanted, known)
+            missing = self._projection.updates(wanted, known)
+            yield run.state.limited(server, time, missing), known & puts
+            stack.append((self._deliveries(run, server, time, missing), missing))
 
-    def _holds(
+    def holds(
         self, state: SearchState, server: int, time: int, key: bytes, minimum: int
     ) -> Iterator[tuple[SearchState, int]]:
         """Yield each version of at least *minimum* that a server can hold at *time*, and BEHIND if it can hold less."""
-        projection, epoch = self._projection, self._projection.epoch_at(time)
-        knowledge = self._knowledge(epoch, state.exchanges)
-        now = projection.version(knowledge.at(server, time), key)
-        if now < minimum:
-            yield self._limited(state, server, time, key, minimum - 1), BEHIND
-        else:
-            yield self._limited(state, server, time, key, now), now
-        tried: set[Chain] = set()
-        longest = self._max_exchanges - state.size
+        projection, run = self._projection, self._run(state, time)
+        now = projection.version(run.knowledge.at(server, time), key)
+        wanted = projection.newer(key, max(now, minimum - 1)) & projection.written(time)
+        yield state.limited(server, time, wanted), now if now >= minimum else BEHIND
+        for after, knowledge in self._deliveries(run, server, time, wanted):
+            yield after, projection.version(knowledge.at(server, time), key)
+
+    def _deliveries(self, run: _Run, server: int, time: int, wanted: int) -> Iterator[_Run]:
+        """Yield each way to deliver some of the puts *wanted*, with the observation that the newer ones are missing."""
+        if not wanted or not self._projection.gossip:
+            return
         paths = PathFinder(
-            projection, knowledge, key, self.budget.spend, longest=longest, with_surplus=self._with_surplus
+            self._projection,
+            run.knowledge,
+            partial(self._with_path, run.state, time),
+            self.budget.spend,
+            longest=self._max_exchanges - run.state.size,
+            with_surplus=self._with_surplus,
         )
-        for chain in paths.to(server, time, max(now, minimum - 1)):
-            exchanges = normalize_times((*state.exchanges, *chain))
-            if exchanges in tried:
-                continue
-            tried.add(exchanges)
-            extended = self._knowledge(epoch, exchanges)
-            if self._is_consistent(extended, state):
-                version = projection.version(extended.at(server, time), key)
-                after = state._replace(exchanges=exchanges)
-                yield self._limited(after, server, time, key, version), version
+        for state, knowledge in paths.to(server, time, wanted):
+            yield _Run(state.limited(server, time, after_newest(wanted, knowledge.at(server, time))), knowledge)
 
-    def _knowledge(self, epoch: Epoch, exchanges: Chain) -> Knowledge:
-        if not exchanges:
-            self.budget.spend(1)
-            return self._projection.without_gossip(epoch)
-        if (knowledge := self._latest.get((epoch.start, exchanges))) is None:
-            knowledge = Knowledge(self._projection, epoch, exchanges)
-            self._latest = {(epoch.start, exchanges): knowledge}
-        self.budget.spend(1 + knowledge.size // 8)
-        return knowledge
+    def _with_path(self, state: SearchState, time: int, path: Chain) -> _Run | None:
+        """Add a path to a state. Return None if that contradicts an observation."""
+        exchanges = normalize_times((*state.exchanges, *path))
+        run = self._run(SearchState(exchanges, state.limits, state.seen, state.past), time)
+        return run if _is_consistent(run, path[0].received) else None
 
-    def _is_consistent(self, knowledge: Knowledge, state: SearchState) -> bool:
-        """Return whether all of a state's observations still hold."""
-        return not any(knowledge.at(server, time) & unknown for server, time, unknown in state.limits)
+    def _run(self, state: SearchState, time: int) -> _Run:
+        knowledge = self._projection.knowledge(state.exchanges, time)
+        self.budget.spend(1 + knowledge.size // 8 if state.exchanges else 1)
+        return _Run(state, knowledge)
 
-    def _limited(self, state: SearchState, server: int, time: int, key: bytes, version: int) -> SearchState:
-        """Add the observation that a server holds nothing newer than *version*, unless no newer put exists yet."""
-        if self._projection.first_above(key, version) > time:
-            return state
-        limits, unknown = state.limits, self._projection.newer(key, version)
-        if limits and limits[-1].time == time:  # the keys of a printStore share one limit
-            limits, unknown = limits[:-1], unknown | limits[-1].unknown
-        return state._replace(limits=(*limits, Limit(server, time, unknown)))
+
+def _is_consistent(run: _Run, since: int) -> bool:
+    """Return whether a state's observations since some time still hold."""
+    for server, time, unknown in reversed(run.state.limits):
+        if time < since:
+            break
+        if run.knowledge.at(server, time) & unknown:
+            return False
+    return True
 
 
 def live_puts(plan: Plan, keys_read: Callable[[PlanStep], Collection[bytes]]) -> list[Put]:

@@ -14,9 +14,10 @@ from functools import lru_cache, partial
 from itertools import pairwise
 from typing import NamedTuple
 
+from checking.outcomes.knowledge import Chain
 from checking.outcomes.plan import Get, PlanStep, Print
 from checking.outcomes.scenario import Lines, Scenario
-from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState, live_puts
+from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState
 
 EXAMPLES = 20
 """Roughly how many outputs are kept as examples if there are too many to list."""
@@ -41,7 +42,7 @@ class Outputs(NamedTuple):
 
 def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
     """Return all outputs, or some examples if there are more than *limit* or the *steps* run out."""
-    walk = _Walk(scenario, steps)
+    walk = _Walk(scenario, Budget(steps))
     while step := walk.run_to_open_step():
         if not walk.branch(step, limit):
             return walk.examples()
@@ -51,7 +52,7 @@ def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
 
 def can_print(scenario: Scenario, stdout: bytes, steps: int) -> bool | None:
     """Search for one output. Return None if that is inconclusive, because the *steps* have run out."""
-    walk = _Walk(scenario, steps, wanted=tuple(io.BytesIO(stdout)))
+    walk = _Walk(scenario, Budget(steps), stdout)
     try:
         while step := walk.run_to_open_step():
             walk.follow(step)
@@ -62,27 +63,43 @@ def can_print(scenario: Scenario, stdout: bytes, steps: int) -> bool | None:
     return None if walk.is_greedy else False
 
 
+def find_schedule(scenario: Scenario, stdout: bytes, budget: Budget, max_exchanges: int) -> Chain | None:
+    """Return a schedule of at most *max_exchanges* for an output, if there is one. Raises BudgetExhaustedError."""
+    walk = _Walk(scenario, budget, stdout, max_exchanges)
+    while step := walk.run_to_open_step():
+        walk.execute(step)
+    state = walk.outputs().get(stdout)
+    return None if state is None else state.schedule
+
+
 class _Walk:
     """The reachable states at one point of a script. With *wanted*, only those that have printed a prefix of it.
 
-    A step is *open* if it may have several answers. `run_to_open_step` stops before each one, and `branch` or `follow`
-    executes it.
+    A step is *open* if it may have several answers. `run_to_open_step` stops before each one, and `execute`, `branch`
+    or `follow` executes it.
     """
 
-    def __init__(self, scenario: Scenario, steps: int, wanted: Lines | None = None) -> None:
-        plan = scenario.plan
+    def __init__(
+        self, scenario: Scenario, budget: Budget, wanted: bytes | None = None, max_exchanges: float = math.inf
+    ) -> None:
         self.is_greedy = False
         """Whether `follow` has dropped states. The walk can then still find an output, but can't rule it out."""
-        self._full_budget = steps
-        self._budget = Budget(steps)
+        self._full_budget = budget.left
+        self._budget = budget
         self._position = 0  # the index of the next step
         self._frontier: _Frontier = {(): {SearchState(): None}}
         self._common: list[bytes] = []  # output that all states share; the prefixes of the frontier continue from it
         self._scenario = scenario
-        self._wanted = wanted
-        self._projection = scenario.projection(live_puts(plan, scenario.open_keys))
-        self._sessions = [(s.client, s.key) for s in plan.steps if isinstance(s, Get) and scenario.open_keys(s)]
-        self._search = OutcomeSearch(self._projection, self._budget, self._sessions, keep_past=True)
+        self._wanted = None if wanted is None else tuple(io.BytesIO(wanted))
+        self._hidden = 0 if self._wanted is None else scenario.hidden_puts(self._wanted)
+        self._search = OutcomeSearch(
+            scenario.projection,
+            budget,
+            scenario.sessions,
+            keep_past=True,
+            max_exchanges=max_exchanges,
+            with_surplus=max_exchanges < math.inf,
+        )
 
     # -- transitions ---------------------------------------------------------------------------------------
 
@@ -116,16 +133,19 @@ class _Walk:
         self._finish_step(after)
         return is_complete
 
+    def execute(self, step: Get | Print) -> None:
+        """Execute an open step in every way. Raises BudgetExhaustedError, and has then changed nothing."""
+        after: _Frontier = {}
+        _fill(after, self._successors(step))
+        self._finish_step(after)
+
     def follow(self, step: Get | Print) -> None:
         """Execute an open step, greedily if the budget runs out. Raises BudgetExhaustedError if that fails too."""
-        after: _Frontier = {}
         try:
-            _fill(after, self._successors(step))
+            self.execute(step)
         except BudgetExhaustedError:
-            after.clear()
             self._turn_greedy()
-            _fill(after, self._successors(step))
-        self._finish_step(after)
+            self.execute(step)
 
     def _turn_greedy(self) -> None:
         """Keep only a few states, and renew the budget."""
@@ -139,7 +159,8 @@ class _Walk:
 
     def _print(self, fixed: Sequence[PlanStep]) -> None:
         """Append the output of steps that have only one possible result to every prefix."""
-        lines = tuple(line for step in fixed for line in self._scenario.output(step, ()))
+        reads = (step for step in fixed if isinstance(step, Get | Print))
+        lines = tuple(line for step in reads for line in self._scenario.output(step, self._scenario.only_answer(step)))
         extended = ((printed + lines, states) for printed, states in self._frontier.items())
         self._frontier = {printed: states for printed, states in extended if self._is_wanted(printed)}
         if len(self._frontier) == 1:
@@ -151,9 +172,14 @@ class _Walk:
         """Apply steps that have only one possible result to every state."""
         for step in filter(self._search.tracks, fixed):
             self._frontier = {
-                printed: {after: None for state in states for after, _ in self._results(self._search, state, step)}
+                printed: {self._after(state, step): None for state in states}
                 for printed, states in self._frontier.items()
             }
+
+    def _after(self, state: SearchState, step: PlanStep) -> SearchState:
+        if isinstance(step, Get):
+            return self._search.reads(state, step, self._scenario.only_answer(step))
+        return state if isinstance(step, Print) else self._search.advance(state, step)
 
     # -- queries -------------------------------------------------------------------------------------------
 
@@ -167,26 +193,19 @@ class _Walk:
         output = lru_cache(cache_size)(partial(self._scenario.output, step))
         for printed, states in self._frontier.items():
             for state in states:
-                for successor, versions in self._results(self._search, state, step):
-                    total = printed + output(versions)
+                for successor, answer in self._results(state, step):
+                    total = printed + output(answer)
                     if self._is_wanted(total):
                         yield total, successor
                         if self.is_greedy:
                             break
 
-    def _results(
-        self, search: OutcomeSearch, state: SearchState, step: PlanStep
-    ) -> Iterator[tuple[SearchState, tuple[int, ...]]]:
-        """Yield each possible result of a step: the next state, and the versions of the step's open keys."""
-        keys = self._scenario.open_keys(step)
-        if isinstance(step, Print):
-            yield from search.prints(state, step, keys)
-        elif not isinstance(step, Get):
-            yield search.advance(state, step), ()
-        elif keys:
-            yield from ((successor, (version,)) for successor, version in search.gets(state, step))
-        else:
-            yield search.reads(state, step, self._scenario.only_version(step)), ()
+    def _results(self, state: SearchState, step: Get | Print) -> Iterator[tuple[SearchState, int]]:
+        """Yield each possible result of an open step: the next state, and the answer for `Scenario.output`."""
+        if isinstance(step, Get):
+            return self._search.gets(state, step)
+        puts = self._scenario.open_puts(step)
+        return self._search.prints(state.limited(step.server, step.time, self._hidden & puts), step, puts)
 
     def outputs(self) -> dict[bytes, SearchState]:
         """Return everything that can have been printed so far, each with its simplest state."""
@@ -199,15 +218,10 @@ class _Walk:
 
     def examples(self) -> Outputs:
         """Complete a few prefixes without adding exchanges."""
-        search = OutcomeSearch(self._projection, Budget(math.inf), self._sessions, keep_past=True, max_exchanges=0)
         count = max(1, min(EXAMPLES, STEPS_FOR_EXAMPLES // self._scenario.size))
         outputs: dict[bytes, SearchState] = {}
-        for printed, simplest in self._sample(count):
-            lines, state = [*self._common, *printed], simplest
-            for step in self._scenario.plan.steps[self._position :]:
-                state, versions = next(self._results(search, state._replace(limits=()), step))
-                lines += self._scenario.output(step, versions)
-            outputs.setdefault(b"".join(lines), state)
+        for _, state in self._sample(count):
+            outputs.setdefault(self._scenario.stdout(state.schedule), state)
         return Outputs(outputs, False, max(_count_distinct(self._frontier), len(outputs)))
 
 

@@ -115,9 +115,9 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: writes travel only one hop",
-        "checking/outcomes/knowledge.py",
-        "                yield from self._before(end.prepend(exchange, interval), max(above, version))",
-        "                pass",
+        "checking/outcomes/paths.py",
+        "yield from self._before(longer, relayed, indirect)",
+        "pass",
         fails(
             "checking/outcomes/test_analysis.py::test_matches_brute_force",
             "assert found.stdouts == expected",
@@ -126,9 +126,9 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: gossip crosses a broken link",
-        "checking/outcomes/knowledge.py",
-        "received = min(end.until, interval.end - 1)",
-        "received = end.until",
+        "checking/outcomes/paths.py",
+        "min(end.until, interval.end - 1)",
+        "end.until",
         fails(
             "checking/outcomes/test_analysis.py::test_matches_brute_force",
             "assert found.stdouts == expected",
@@ -148,8 +148,8 @@ MUTANTS = [
     Mutant(
         "outcomes: earlier observations are not rechecked",
         "checking/outcomes/search.py",
-        "if self._is_consistent(extended, state):",
-        "if True:",
+        "return run if _is_consistent(run, path[0].received) else None",
+        "return run",
         fails(
             "checking/outcomes/test_analysis.py::test_matches_brute_force",
             "assert found.stdouts == expected",
@@ -158,9 +158,9 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: a relay forwards late",
-        "checking/outcomes/knowledge.py",
-        "            rest = (rest[0]._replace(sent=max(exchange.received, self.link_start + 1)), *rest[1:])\n",
-        "            pass\n",
+        "checking/outcomes/paths.py",
+        "self.exchanges[0]._replace(sent=max(exchange.received, self.link_start + 1))",
+        "self.exchanges[0]",
         fails(
             "checking/outcomes/test_analysis.py::test_relay_forwards_immediately",
             "assert outcomes(script.encode()).stdouts == expected",

@@ -1,7 +1,6 @@
 """Whichever budget runs out, the analysis ends with a true result. `--seeds 600` tries 6,000 scripts."""
 
 import cProfile
-from collections import Counter
 from itertools import combinations
 from random import Random
 
@@ -53,8 +52,20 @@ def unstable_script(rng, length):
     return (cluster(servers) + "\n".join(lines) + "\n").encode()
 
 
+def distinct_puts(count):
+    return cluster(5) + "".join(f"put {10 + n % 5} k{n} v\n" for n in range(count))
+
+
 def store_before_stabilize(puts):
-    return (cluster(5) + "".join(f"put {10 + n % 5} k{n} v\n" for n in range(puts)) + "printStore 0\n").encode()
+    return (distinct_puts(puts) + "printStore 0\n").encode()
+
+
+def calls(script, **options):
+    """Count the function calls of an analysis and its report, and return the result too."""
+    with cProfile.Profile() as profile:
+        found = outcomes(script, **options)
+        list(text(found, 20))
+    return sum(entry.callcount for entry in profile.getstats()), found
 
 
 def assert_is_true(found):
@@ -110,32 +121,30 @@ def test_allows_goes_on_when_its_steps_run_out(monkeypatch):
 def test_search_stops_once_the_list_is_incomplete(deaths):
     """Twice the puts give ten times the outputs."""
 
-    def calls(puts):
-        with cProfile.Profile() as profile:
-            assert outcomes(store_before_stabilize(puts), limit=10, deaths=deaths).at_least > 10
-        return sum(entry.callcount for entry in profile.getstats())
-
-    assert calls(40) <= 5 * calls(20)
+    (few, _), (many, found) = (calls(store_before_stabilize(puts), limit=10, deaths=deaths) for puts in (20, 40))
+    assert found.at_least > 10
+    assert many <= 5 * few
 
 
-def calls_with_a_kill(stable_keys):
-    """Count the calls by function for a store that has few possible contents, but many schedules for each."""
-    script = cluster(5) + "".join(f"put 10 old{n} v\n" for n in range(stable_keys)) + "stabilize\n"
-    script += "".join(f"put {10 + n % 5} k{n} v\n" for n in range(50)) + "killServer 4\nstabilize\nprintStore 0\n"
-    with cProfile.Profile() as profile:
-        assert outcomes(script.encode(), steps=20_000).at_least > 1
-    calls = Counter()
-    for entry in profile.getstats():
-        calls[getattr(entry.code, "co_qualname", entry.code)] += entry.callcount
-    return calls
+def test_store_of_many_keys_reaches_the_limit():
+    assert outcomes(store_before_stabilize(100), limit=100, steps=2000).at_least > 100
+
+
+def test_lost_puts_are_counted_exactly():
+    """The first 0 to 10 of the dead server's puts have survived."""
+    script = distinct_puts(50) + "killServer 4\nstabilize\n" + "".join(f"printStore {n}\n" for n in range(4))
+    found = outcomes(script.encode(), steps=2000)
+    assert (found.is_complete, found.at_least) == (True, 11)
 
 
 @pytest.mark.long
-def test_paths_that_begin_before_the_put_are_not_built():
-    calls = calls_with_a_kill(0)
-    assert calls["_Suffix.prepend"] < calls["PathFinder._over"]
+@pytest.mark.parametrize("readers", [range(10, 15), [19]], ids=["writers read", "another client reads"])
+def test_work_for_one_key_grows_linearly(readers):
+    def script(length):
+        rng = Random(1)
+        pairs = (f"put {10 + rng.randrange(5)} k {n}\nget {rng.choice(readers)} k\n" for n in range(length))
+        return (cluster(5) + "joinClient 19 0\n" + "".join(pairs)).encode()
 
-
-@pytest.mark.long
-def test_stable_keys_are_not_printed_again_for_each_schedule():
-    assert calls_with_a_kill(500).total() < 1.5 * calls_with_a_kill(0).total()
+    (few, _), (many, found) = calls(script(500)), calls(script(2000))
+    assert found.at_least > 1000 and all(answers.depends for answers in found.lines[100:110] if not answers.is_complete)
+    assert many <= 4 * few

@@ -150,4 +150,4 @@ def test_page_of_undecided_lines_and_chunked_exchanges(chromium: Any, tmp_path: 
     with opened(chromium, path) as shown:
         assert shown.locator(".answers").last.inner_text() == "k: v | maybe others"
         shown.click("button:has-text('output 1')")
-        assert shown.inner_text(".printed").split() == ["k:v", "k:v"]
+        assert shown.locator(".printed").all_inner_texts() == ["k:v", "k:v"]

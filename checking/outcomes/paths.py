@@ -1,0 +1,137 @@
+"""Find the gossip paths by which a put can reach a server.
+
+A *path* is a chain of exchanges that carries a put from a server that knows it to one that needs it. Only some paths
+must be tried to find every answer; search.py says which, and why they suffice. The search for the shortest schedule
+tries the others too. Paths are built backwards, from the server that needs the put.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from typing import Generic, NamedTuple, TypeVar
+
+from checking.outcomes.knowledge import Chain, Knowledge, Projection, ScheduledExchange, after_newest
+from checking.outcomes.plan import Interval
+
+Result = TypeVar("Result")
+
+
+class _Suffix(NamedTuple):
+    """The final part of a path. Its first server, *path[-1]*, must receive the put between *since* and *until*."""
+
+    path: tuple[int, ...]
+    """The servers, from the destination backwards."""
+    since: int
+    until: int
+    exchanges: Chain = ()
+    link_start: int = 0
+    """The time at which the link of the first exchange came up."""
+
+    def prepend(self, exchange: ScheduledExchange) -> Chain:
+        """Return the exchanges with another before them. The following one is sent as early as possible."""
+        if not self.exchanges:
+            return (exchange,)
+        following = self.exchanges[0]._replace(sent=max(exchange.received, self.link_start + 1))
+        return (exchange, following, *self.exchanges[1:])
+
+
+class PathFinder(Generic[Result]):
+    """Finds the gossip paths by which some of a set of puts can reach a server."""
+
+    def __init__(
+        self,
+        projection: Projection,
+        knowledge: Knowledge,
+        attempt: Callable[[Chain], Result | None],
+        spend: Callable[[int], None],
+        *,
+        longest: float,
+        with_surplus: bool,
+    ) -> None:
+        """Search for paths of at most *longest* exchanges, charging each step to *spend*.
+
+        *attempt* returns the result of a path, or None if it makes a server know too much. *with_surplus* adds paths
+        that deliver more than necessary, which may make other exchanges unnecessary.
+        """
+        self._projection = projection
+        self._plan = projection.plan
+        self._knowledge = knowledge
+        self._attempt = attempt
+        self._spend = spend
+        self._longest = longest
+        self._with_surplus = with_surplus
+
+    def to(self, server: int, time: int, wanted: int) -> Iterator[Result]:
+        """Yield the result of each path worth trying that brings one of the puts *wanted* to *server* before *time*."""
+        return self._before(_Suffix((server,), 0, time - 1), wanted, self._plan.servers)
+
+    def _before(self, end: _Suffix, wanted: int, sources: Collection[int]) -> Iterator[Result]:
+        """Yield the results of the paths that finish with an exchange from one of *sources*, and then *end*."""
+        if len(end.path) > self._longest:
+            return
+        written = self._projection.first_time(wanted)
+        indirect = self._indirect_sources(end, written)
+        for source, intervals in self._plan.links.get(end.path[-1], {}).items():
+            if source in sources and source not in end.path:
+                for interval in intervals:
+                    sent, received = max(written, interval.start + 1), min(end.until, interval.end - 1)
+                    if max(sent, end.since) <= received:
+                        hop = ScheduledExchange(source, sent, end.path[-1], received)
+                        yield from self._over(hop, interval, end, wanted, indirect - {source})
+
+    def _indirect_sources(self, end: _Suffix, written: int) -> set[int]:
+        """Return the servers that may need a relay to reach the first server of *end* with a put of this time."""
+        return {
+            server
+            for server, runs in self._plan.servers.items()
+            if server not in end.path and runs[0].start < end.until and written < runs[-1].end
+            if self._with_surplus or not self._is_linked(server, end.path[-1], written, end.until)
+        }
+
+    def _over(
+        self, hop: ScheduledExchange, interval: Interval, end: _Suffix, wanted: int, indirect: set[int]
+    ) -> Iterator[Result]:
+        """Yield the results of the paths that reach *end* by *hop*, or by the same exchange sent later.
+
+        The source of *hop* may relay what it gets from the servers *indirect*.
+        """
+        self._spend(1)
+        source, _, target, received, _ = hop
+        if not indirect:
+            wanted &= self._knowledge.at(source, received)
+        unsent, since = wanted, 0  # sending each put as early as possible is enough
+        for start, last, known in self._knowledge.periods(source, hop.sent, received) if wanted else ():
+            exchange = ScheduledExchange(source, start, target, received)
+            if not self._is_needed(exchange, end):
+                break  # nor is any that is sent later
+            if delivered := known & (wanted if self._with_surplus else unsent):
+                if (result := self._attempt(self._restrict(end.prepend(exchange), delivered))) is not None:
+                    yield result
+                elif not self._projection.is_chunked:
+                    break  # one that is sent later delivers even more
+            unsent = wanted & ~known if self._with_surplus else after_newest(unsent, known)
+            if not (unsent or self._with_surplus):
+                break
+            if indirect and (relayed := unsent & self._projection.written(last)):
+                exchange = ScheduledExchange(source, last, target, received)
+                if self._is_needed(exchange, end):
+                    longer = _Suffix((*end.path, source), since, last, end.prepend(exchange), interval.start)
+                    yield from self._before(longer, relayed, indirect)
+            since = last + 1
+
+    def _is_needed(self, exchange: ScheduledExchange, end: _Suffix) -> bool:
+        """Return False if the source could skip this hop and send directly to the next target at the same times."""
+        if self._with_surplus or not end.exchanges:
+            return True
+        onward = end.exchanges[0]
+        return not self._is_linked(exchange.source, onward.target, exchange.sent, onward.received)
+
+    def _is_linked(self, one: int, other: int, first: int, last: int) -> bool:
+        """Return whether a link is up all the time from *first* to *last*."""
+        return any(interval.covers(first, last) for interval in self._plan.links.get(one, {}).get(other, ()))
+
+    def _restrict(self, chain: Chain, puts: int) -> Chain:
+        """Restrict a path to the newest of *puts* if exchanges are split into chunks."""
+        if not self._projection.is_chunked:
+            return chain
+        return tuple(exchange._replace(only_put=1 << puts.bit_length() - 1) for exchange in chain)
