@@ -102,9 +102,9 @@ def test_each_lesson_links_to_the_next_in_the_contents() -> None:
 def test_make_lesson_keeps_report_on_failure(tmp_path: Path) -> None:
     folder = tmp_path / "lesson"
 
-    def make(*variables: str, script: str = "", **environment: str) -> subprocess.CompletedProcess[str]:
+    def make(*variables: str, script: str = "") -> subprocess.CompletedProcess[str]:
         command = ["make", "-C", str(ROOT), "lesson", f"LESSON={folder}", *variables]
-        environment |= {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
         return subprocess.run(command, input=script, env=environment, capture_output=True, text=True, check=False)
 
     done = make("SCRIPT=-", script="joinServer 1\nstabilize\n")
@@ -117,6 +117,13 @@ def test_make_lesson_keeps_report_on_failure(tmp_path: Path) -> None:
         assert (folder / "report.html").exists()
         assert (folder / "script").read_text() == "joinServer 1\nstabilize\n"
     (tmp_path / "other").write_text("joinServer 7\n")
-    done = make(SCRIPT=str(tmp_path / "other"))
+    done = make(f"SCRIPT={tmp_path / 'other'}")
     assert "valid: 1 operation" in done.stdout
-    assert {path.name for path in folder.iterdir()} == {"script", "history", "trace", "printed", "report.html"}
+    assert {path.name for path in folder.iterdir()} == {
+        ".daadkvs-outputs",
+        "script",
+        "history",
+        "trace",
+        "printed",
+        "report.html",
+    }
