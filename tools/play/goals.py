@@ -85,6 +85,11 @@ def _star_without_hub(attempt: Attempt) -> str | None:
     def is_star(state: State) -> bool:
         return all(state.links.get(leaf) == {0} for leaf in leaves)
 
+    if is_star(attempt.now):
+        start = "The star is complete. Now kill the one server that links server 1 to the others."
+    else:
+        start = "All five servers must run, with servers 1 to 4 each linked to server 0 and to no other. Then kill one."
+
     def has_lost_only_hub(step: Step) -> bool:
         return step.state.running & {0, *leaves} == leaves
 
@@ -93,14 +98,10 @@ def _star_without_hub(attempt: Attempt) -> str | None:
         for put, step in attempt.stabilized(put for put in attempt.puts if put.server == 1):
             if step in steps and attempt.reached(put, step) == {1}:
                 return None
-        if len(steps) < len(attempt.after(kill)):
+        if len(steps) < len(attempt.after(kill)):  # server 0 came back, or another one died
             return start
         return f"Since the kill in line {kill.line}, no write has stayed on server 1 alone after stabilize."
 
-    if is_star(attempt.now):
-        start = "The star is complete. Now kill the one server that links server 1 to the others."
-    else:
-        start = "All five servers must run, with servers 1 to 4 each linked to server 0 and to no other. Then kill one."
     kills = [kill for kill in attempt.named("killServer") if kill.ids == [0] and is_star(attempt.before(kill)[0].state)]
     return _judge(map(isolates, kills), start)
 
