@@ -30,7 +30,7 @@ from checking.outcomes.render import page, text, to_dict
 from console.command_line import API_VARIABLE
 from control.examples import script_path
 from formats.commands import UnsupportedCommandError
-from formats.output_paths import OutputError, check_outputs
+from formats.output_paths import OutputError, check_outputs, open_output
 from formats.text import NotTextError, read_file, read_stream
 from scripts.shared import at_least, make_parser, progress_if_slow, run_main
 from scripts.stopping import try_to_die_with_parent
@@ -85,7 +85,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         with progress_if_slow(FINDING_SCHEDULES):
             html = page(found, arguments.schedules, name)
         try:
-            arguments.report.write_text(html, "utf-8")
+            with open(arguments.report, "w", encoding="utf-8", opener=open_output) as file:
+                file.write(html)
         except OSError as error:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2
