@@ -3,6 +3,7 @@
 
     scripts/bench.py                    run all benchmarks and print a table
     scripts/bench.py puts-16 start-up   run only these
+    scripts/bench.py check-shapes       time a tool on the inputs that are hardest for it
     scripts/bench.py --json             print JSON
     scripts/bench.py --profile          show the CPU time of a put in the master, clients and servers
     scripts/bench.py --against COMMAND  compare with another implementation of the nine commands

@@ -14,6 +14,7 @@ from tools.dev.comparison import compare
 from tools.dev.driver import ROOT
 from tools.dev.measure import Row, cpu_seconds
 from tools.dev.release_comparison import ALIASES, comparison_names, name_goal, workloads
+from tools.dev.tool_benchmarks import SHAPES, measure_shape
 
 pytestmark = pytest.mark.long
 
@@ -63,6 +64,15 @@ def test_cpu_time_of_new_process() -> None:
         new.stdin.flush()
         new.stdout.readline()
         assert cpu_seconds([new.pid]) > 0
+
+
+@pytest.mark.parametrize("tool", SHAPES)
+def test_tools_accept_their_shapes(tool) -> None:
+    for shape in SHAPES[tool]:
+        small = shape._replace(size=10)
+        assert all(row.ratio > 0 for row in measure_shape(tool, small, times=1))
+    with pytest.raises(RuntimeError, match="the exit status is"):
+        measure_shape(tool, small._replace(status=7), times=1)
 
 
 def test_comparison() -> None:

@@ -10,6 +10,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import daadkvs
@@ -35,6 +36,7 @@ from tools.dev.measure import (
     timed_master,
 )
 from tools.dev.scale_benchmarks import disk, gossip_50, large_values, scale_50, scale_200, scale_1000, slow_disk
+from tools.dev.tool_benchmarks import SHAPES, measure_tool, usage
 from tools.report.builder import build_timeline
 
 
@@ -414,13 +416,6 @@ OPERATIONS = 10_000
 FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "150")
 TRIES = 3
 
-PEAK = """
-import resource, subprocess, sys
-subprocess.run(sys.argv[1:], check=True)
-print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
-"""
-"""Prints a program's peak memory. It runs in a small process because Linux includes the parent's memory."""
-
 
 def report() -> list[Row]:
     """Measure the HTML report of a long run with every kind of fault."""
@@ -437,11 +432,11 @@ def _rows() -> Iterator[Row]:
         run_script(script, "--gossip-interval=1", "--trace", str(trace))
         command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(trace), "-o", str(page)]
         start = time.perf_counter()
-        measured = subprocess.run(
-            [sys.executable, "-I", "-c", PEAK, *command], stdout=subprocess.PIPE, check=True
-        ).stdout
+        status, _, peak = usage(command)
         seconds = time.perf_counter() - start
-        size, peak = page.stat().st_size / 1e6, int(measured.split()[-1]) / 1024
+        if status:
+            raise RuntimeError(f"report failed with status {status}")
+        size = page.stat().st_size / 1e6
         yield Row(f"{what}: written", f"{seconds:.1f} s", "", seconds, "s")
         yield Row(f"{what}: memory while it is written", f"{peak:.0f} MB", "", peak, "MB", 250.0)
         yield Row(f"{what}: size", f"{size:.1f} MB", "", size, "MB", 8.0)
@@ -496,4 +491,5 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "restarts": workload_benchmarks.restarts,
     "non-ascii": workload_benchmarks.non_ascii,
     "frozen": workload_benchmarks.frozen_servers,
+    **{f"{tool}-shapes": partial(measure_tool, tool) for tool in SHAPES},
 }

@@ -46,7 +46,7 @@ def snapshot_recovery() -> list[Row]:
 
 
 def outcomes() -> list[Row]:
-    """Measure how `outcomes` scales with puts and stabilizes, and what a read or a kill before stabilize costs."""
+    """Measure how `outcomes` scales with puts and stabilizes, and what exchanges in chunks cost."""
 
     def analyse(script: str) -> float:
         command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "-"]
@@ -59,23 +59,14 @@ def outcomes() -> list[Row]:
     def stable(count: int, after_put: str = "") -> str:
         return cluster(3, 1) + puts(count, count, 8, 1).replace("\n", f"\n{after_put}") + "stabilize\nget 100 z\n"
 
-    ending = "stabilize\n" + prints(5)
-    unstable = {
-        "40 puts and a store": puts(40, 40, 8, 5) + prints(1),
-        "300 puts and 5 stores": puts(300, 300, 8, 5) + prints(5) + ending,
-        "15 large puts and 2 stores": puts(15, 7, 100_000, 5) + prints(2) + ending,
-        "200 puts and a kill": puts(200, 200, 8, 5) + "killServer 4\nstabilize\n" + prints(4),
-    }
+    large_values = cluster(5, 5) + puts(15, 7, 100_000, 5) + prints(2) + "stabilize\n" + prints(5)
     many_puts = stable(15_000)
     many_stabilizes, few_stabilizes = (stable(count, "stabilize\n") for count in (1000, 100))
-    rows = [
+    return [
         _ratio("outcomes of 15,000 puts, against 1,500", analyse, many_puts, stable(1500), 12),
         _ratio("outcomes of 1,000 stabilizes, against 100", analyse, many_stabilizes, few_stabilizes, 12),
+        _ratio("outcomes of 15 large puts and 2 stores, against 15,000 puts", analyse, large_values, many_puts, 2),
     ]
-    for shape, commands in unstable.items():
-        name = f"outcomes of {shape} before stabilize, against 15,000 puts"
-        rows.append(_ratio(name, analyse, cluster(5, 5) + commands, many_puts, 36))
-    return rows
 
 
 def restarts() -> list[Row]:
