@@ -32,7 +32,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from console.foreground import is_in_foreground
 from formats.output_paths import OutputError
-from formats.text import printable
+from formats.text import listed, printable
 from scripts.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import check_folder, describe, save
@@ -46,6 +46,7 @@ from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.patterns import as_setting
 from tools.grading.judging.settings import CaseSettings, SettingError, SubmissionSettings
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
+from tools.grading.running import cmake
 from tools.grading.running.grader_failures import exit_message
 from tools.grading.running.sandbox import Limits
 from tools.grading.running.workers import Workers
@@ -90,8 +91,6 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
 def _run(options: argparse.Namespace) -> int:
     try:
         setup = _read_setup(options)
-        for warning in (warning for case in setup.cases for warning in case.header_warnings):
-            print(f"warning: {printable(warning, 1000)}", file=sys.stderr)
         # A correct program needs no output folder, so the default may be in a read-only one.
         if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
             check_folder(options.output, options.tests.glob("*") if options.tests else ())
@@ -255,6 +254,15 @@ def _given(options: argparse.Namespace, *names: str) -> dict[str, Any]:
 
 def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Workers) -> Submission:
     """Copy and build the current folder. Raises CannotRunError."""
+    caches = [] if workers.has_namespaces else cmake.find_caches(Path.cwd())
+    for cache in caches:
+        if names := cmake.external_downloads(cache, Path.cwd()):
+            raise CannotRunError(
+                f"without namespaces, CMake would download {listed(names)} again, over the files outside this folder. "
+                f"To use those, run `cmake -DFETCHCONTENT_FULLY_DISCONNECTED=ON {shlex.quote(str(cache.parent))}`"
+            )
+    if caches and not rules.build:  # The copy's CMake files are relocated as part of a build.
+        rules = replace(rules, build="true")
     (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), options.python)
     if program.problem:
         lines = [printable(line.expandtabs(), 200) for line in program.built.splitlines() if line.strip()]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -17,6 +18,9 @@ from tools.grading.running.workers import Workers
 
 _TIMEOUT_FACTOR = 3
 """How much more time a run gets when it is repeated after a timeout."""
+
+_CMAKE_ERROR = re.compile(rb"^CMake Error\b", re.MULTILINE)
+"""A launcher such as `make -C build; build/master` goes on after this, for example if a run can't download."""
 
 
 class Trial(NamedTuple):
@@ -90,6 +94,11 @@ class TrialRunner:
         runs = {job.token: run for job, run in self._workers.run(jobs)}
         if failure := next(filter(None, map(failure_of_run, runs.values())), ""):
             raise GraderError(failure)
+        if any(_CMAKE_ERROR.search(run.full_stderr) for run in runs.values()):
+            raise GraderError(
+                "CMake failed while the program was starting, so an old binary may have run. "
+                "Give the build as --build, which can use the network, and shows its errors"
+            )
         self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
         self.left_processes |= any(run.left for run in runs.values())
         return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]

@@ -1,8 +1,11 @@
 """One run of one program.
 
 workers, workspace               the worker processes, and the environment of a job
+core_sharing                     when idle runs make room for others
 sandbox, process_tree            run a program within its limits, and kill what it leaves
-isolation, view, filesystem      namespaces, and the files that a run sees
+isolation, filesystem            namespaces, and the mounts in them
+view, software                   the files that a run sees
+cmake                            CMake projects in `test` without namespaces
 ports                            fixed ports without namespaces
 hints                            errors that point to a difference from a shell
 grader_failures                  a full disk and other failures that are no program's fault

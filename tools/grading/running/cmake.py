@@ -1,8 +1,11 @@
-"""Points the CMake build folders in a copy of a project at that copy.
+"""Points the CMake build folders in a copy of a project at that copy, for `test` without namespaces.
 
 CMake writes absolute paths into the files that it generates. A build in the copy would therefore change the real folder
 and leave the copy's old binaries to be tested. The paths are replaced in the files that drive a build, and that build
 then makes CMake regenerate the others.
+
+After that, CMake downloads the project's dependencies again, and first deletes the old ones. They must therefore be
+part of the copy.
 """
 
 from __future__ import annotations
@@ -19,6 +22,12 @@ _RECORDED_FOLDER = re.compile(rb"^CMAKE_(?:CACHEFILE_DIR|HOME_DIRECTORY):INTERNA
 _BANNER = b"# CMAKE generated file"
 _HEAD_BYTES = 1 << 12
 
+_DISCONNECTED = re.compile(r"(?mi)^FETCHCONTENT_FULLY_DISCONNECTED:\w+=(ON|TRUE|YES|1)$")
+_FETCHED = re.compile(r"(?m)^FETCHCONTENT_SOURCE_DIR_(.+):PATH=$")
+"""FetchContent adds this cache entry for each dependency. It is empty unless the user supplies the sources."""
+_DOWNLOAD_RECORD = re.compile(r"(.+?)(?:-populate)?-(?:git|url|hg|svn|cvs)info\.txt")
+"""ExternalProject, which FetchContent uses, records each download in such a file."""
+
 _PATH_START = rb"""(?<![^\s"'=;:,(\[<>])(?P<option>-[A-Za-z]+)?"""
 _PATH_END = rb"""(?![^\s"';:,)\]>/\\])"""
 """What may surround a whole path, so that /src matches in `-I/src/lib`, but not in `build/src` or `/src2`."""
@@ -27,6 +36,20 @@ _PATH_END = rb"""(?![^\s"';:,)\]>/\\])"""
 def find_caches(folder: Path) -> list[Path]:
     """Return the cache file of each build folder in *folder*."""
     return [Path(path) for path in _regular_files(folder) if os.path.basename(path) == _CACHE]
+
+
+def external_downloads(cache: Path, project: Path) -> list[str]:
+    """Name the dependencies of a build folder that CMake would download to a place outside *project*, or may."""
+    entries = os.fsdecode(cache.read_bytes())
+    if _DISCONNECTED.search(entries):
+        return []
+    is_inside = dict.fromkeys(map(str.lower, _FETCHED.findall(entries)), False)
+    for file in map(Path, _regular_files(project)):
+        if name := _DOWNLOAD_RECORD.fullmatch(file.name):
+            sources = re.findall(r"(?m)^source_dir=(.*)", os.fsdecode(file.read_bytes()))
+            if sources and (name[1] in is_inside or file.is_relative_to(cache.parent)):
+                is_inside[name[1]] = Path(os.path.realpath(sources[0])).is_relative_to(project)
+    return sorted(name for name, inside in is_inside.items() if not inside)
 
 
 def relocate(copy: Path, origin: Path) -> None:

@@ -1,8 +1,8 @@
-"""Builds the private file system of a run, which looks like the machine's but discards every write.
+"""Builds the private file system of a run, from the rules of a `View` (view.py).
 
 Theory of operation
 -------------------
-The new root is assembled in a tmpfs that disappears with the run's mount namespace. Each folder of the machine becomes
+The new root is assembled in a tmpfs that disappears with the run's mount namespace. Each visible folder becomes
 the lower layer of an overlay mount whose upper layer is in that tmpfs.
 
 In a user namespace, the kernel refuses a lower layer that has mount points below it, so one overlay of `/` won't do.
@@ -11,8 +11,7 @@ Such a folder is rebuilt entry by entry instead: subfolders are mirrored in turn
 If an overlay is refused for another reason (before Linux 5.11, or on some file systems), the real folder is mounted and
 reported as shared.
 
-A `View` (view.py) then hides some paths and shows others inside them. Only the run's own folder is on the real disk;
-the worker removes it afterwards.
+Writes reach the disk only in the paths that the view shares, and in the run's own folder, which the worker resets.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ from tools.grading.running.isolation import (
     MS_REMOUNT,
     mount,
 )
-from tools.grading.running.view import View
+from tools.grading.running.view import Access, View
 
 _KERNEL_FOLDERS = ("/proc", "/sys", "/dev")
 
@@ -49,12 +48,13 @@ def enter_private_root(view: View, size: int) -> list[str]:
     The caller must have its own mount namespace (`isolation.enter`). Raises OSError.
     """
     root = _PrivateRoot(view.mount_point, size)
-    root.mirror("/")
     for rule in view.rules:
-        if rule.visible:
+        if rule.access is Access.HIDDEN:
+            root.hide(rule.path)
+        elif rule.access is Access.PRIVATE:
             root.mirror(rule.path)
         else:
-            root.hide(rule.path)
+            root.bind(rule.path, source=rule.source)
     root.bind(str(view.folder))
     for path, content in view.files.items():
         root.replace_file(path, content)
@@ -94,8 +94,9 @@ class _PrivateRoot:
 
     def hide(self, path: str) -> None:
         """Cover a folder or a file with an empty one."""
-        if os.path.isdir(self._root + path):
-            mount(self._new_folder(0o1777), self._root + path, flags=MS_BIND)
+        if os.path.isdir(path):
+            with suppress(FileNotFoundError, PermissionError):  # It was just removed, or can't be reached anyway.
+                mount(self._new_folder(0o1777), self._mount_point(path), flags=MS_BIND)
             self.shared = {shared for shared in self.shared if not Path(shared).is_relative_to(path)}
         else:
             self.replace_file(path, b"")
@@ -107,10 +108,10 @@ class _PrivateRoot:
             file.write_bytes(content)
             mount(file, self._root + path, flags=MS_BIND)
 
-    def bind(self, path: str, read_only: bool = False) -> None:
-        """Mount the real path, with all mounts below it."""
+    def bind(self, path: str, read_only: bool = False, source: str = "") -> None:
+        """Mount the real path, or *source* in its place, with all mounts below it."""
         target = self._mount_point(path)
-        mount(path, target, flags=MS_BIND | MS_REC)
+        mount(source or path, target, flags=MS_BIND | MS_REC)
         if read_only:
             locked = os.statvfs(target).f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC)  # A remount must repeat these.
             mount("none", target, flags=MS_REMOUNT | MS_BIND | MS_RDONLY | locked)

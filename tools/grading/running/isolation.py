@@ -72,6 +72,11 @@ def stay_dumpable() -> None:
     _prctl(_PR_SET_DUMPABLE, 1)
 
 
+def hide_memory() -> None:
+    """Keep other processes from reading this one's memory and environment in /proc."""
+    _prctl(_PR_SET_DUMPABLE, 0)
+
+
 @contextmanager
 def acting_as(uid: int, gid: int) -> Iterator[None]:
     """Take another effective user and group for the body, which requires root. Signals wait until it is over."""
@@ -106,12 +111,12 @@ def enter() -> None:
         fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sh22x", b"lo", flags | _IFF_UP))
 
 
-def enter_pid_namespace() -> None:
-    """Like `enter`, but keep the network and the files. The mount namespace serves only for a new /proc."""
+def enter_with_network() -> None:
+    """Like `enter`, but keep the machine's network."""
     try:
-        _unshare(0)  # Root can do without a user namespace, in which it would lose access to other users' files.
+        _unshare(_CLONE_NEWIPC)  # In a user namespace, root couldn't change the owner of a file, as tar does.
     except PermissionError:
-        _unshare(_CLONE_NEWUSER)
+        _unshare(_CLONE_NEWUSER | _CLONE_NEWIPC)
 
 
 def _unshare(flags: int) -> None:

@@ -69,6 +69,11 @@ def count_all_threads() -> int:
     return int(read("loadavg").split()[3].partition("/")[2])
 
 
+def available_memory_share() -> float:
+    """Return the share of the machine's memory that new processes could use without swapping."""
+    return _size("meminfo", "MemAvailable") / (os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"))
+
+
 def open_files(pid: int) -> list[os.stat_result]:
     """Return the status of each file that a process has open."""
     files = []

@@ -1,80 +1,188 @@
 """Decides what an isolated run sees of the machine's files. filesystem.py turns the result into mounts.
 
-The temporary folders start empty, and the teacher's files (tests, other submissions) are hidden wherever they are.
-Whatever the program needs stays visible even there: the paths in its command, its interpreter and its own submission.
+Theory of operation
+-------------------
+A view is a list of rules, and the rule of a path's nearest ancestor applies to it.
+
+In `grade`, the view starts empty. It gets the system, the toolchains, the paths that the teacher's commands name, and
+the submission. Nothing that a student wrote adds to it, except that a `#!` line may choose an installed interpreter.
+The teacher's files are hidden again if they lie inside something visible.
+
+In `test`, students run their own programs, so the view starts with the whole machine. The copy of the project is
+mounted at the project's own path, where the absolute paths in the files of CMake and other tools lead.
 """
 
 from __future__ import annotations
 
 import os
 import pwd
-import re
-import shutil
 import socket
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from enum import Enum, auto
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
+
+from tools.grading.running import software
+from tools.grading.running.software import shebang as shebang
 
 TEMPORARY = tuple(os.path.realpath(path) for path in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(path))
 """Programs write here regardless of TMPDIR."""
 
-_EMBEDDED_PATH = re.compile(r"""(?<=["'])/[^"']+|(?<![\w.])/[^\s:;&|<>()=,"']+""")
-"""An absolute path inside an argument, such as the script of `sh -c`."""
+_MIXED_FOLDERS = ("/opt", "/usr/src", "/usr/share", "/usr/local", "/usr/local/src", "/usr/local/share")
+"""System folders that may hold a course beside the software, as in a container."""
+
+_PROJECT_PARTS = (
+    "bin",
+    "build",
+    "classes",
+    "cmd",
+    "debug",
+    "dist",
+    "libs",
+    "out",
+    "release",
+    "scripts",
+    "src",
+    "target",
+)
+"""A program in such a folder belongs to the project around it."""
+
+
+class Access(Enum):
+    """How a run sees a path."""
+
+    HIDDEN = auto()
+    """It is empty or missing."""
+    PRIVATE = auto()
+    """It is visible, and writes to it are discarded."""
+    SHARED = auto()
+    """Writes to it reach the disk."""
 
 
 class Rule(NamedTuple):
-    """Shows or hides a path and everything below it."""
+    """Applies to a path and everything below it."""
 
     path: str
-    visible: bool
+    access: Access
+    source: str = ""
+    """The folder to share in its place."""
 
 
 class View(NamedTuple):
-    """How the file system of a run differs from the machine's."""
+    """The file system of a run."""
 
     folder: Path
-    """The run's own folder, the only one in which writes reach the disk."""
+    """The run's own folder, which is shared."""
     mount_point: Path
     """An empty folder on which the file system is assembled."""
     rules: Sequence[Rule] = ()
-    """Applied in order."""
+    """Outer paths first, starting with the root."""
     files: Mapping[str, bytes] = {}
     """Replacement contents, by path."""
     aliases: Sequence[Path] = ()
     """Other paths that lead to `folder`."""
 
 
-def visibility_rules(
-    command: Sequence[str], cwd: Path, origin: Path | None, variables: Iterable[str], hidden: Iterable[str], home: str
-) -> list[Rule]:
-    """Return the rules for a command that starts in *cwd*, outer paths first.
+class GradingPolicy:
+    """Makes the rules for graded programs."""
 
-    *origin* is the submission as it was handed in, to which its files may refer. *variables* are the values of
-    inherited environment variables, which may name paths too.
+    def __init__(self, confidential: Collection[str], home: str, variables: Mapping[str, str]) -> None:
+        """Hide the resolved *confidential* paths, and show the toolchains that the inherited *variables* name.
+
+        *home* is the home folder of the programs' user, if it has one. It exists in every view.
+        """
+        self._variables = variables
+        self._empty = {*TEMPORARY, *filter(None, [home])}
+        teachers = {*confidential, *self._empty, os.path.realpath(Path("~").expanduser())}
+        with suppress(OSError):  # The current folder was removed.
+            teachers.add(os.getcwd())
+        self._occupied = {str(folder) for path in map(Path, teachers) for folder in (path, *path.parents)}
+        self._too_wide = {*TEMPORARY, *(str(folder) for path in self._empty for folder in Path(path).parents)}
+        self._hidden = {*confidential, *filter(_is_course_in_system, self._occupied)}
+
+    def rules(self, commands: Sequence[str], program: Path, origin: Path | None, caches: Iterable[Rule]) -> list[Rule]:
+        """Return the rules for the submission *origin*, or without one for a program that runs in place.
+
+        *commands* are the teacher's arguments and shell commands. *program* is the file that is executed.
+        """
+        named = _resolve(software.paths_in(commands)) - self._too_wide
+        files = {*filter(os.path.isfile, named), *_resolve(software.programs_in(commands))}
+        own = {str(origin)} if origin else {self._project_of(path) for path in named if not software.is_system(path)}
+        if not origin:  # A project in a system folder may be the course, which is hidden.
+            own |= {self._project_of(path) for path in named if not self._hidden.isdisjoint(_ancestors(path))}
+        needed = _resolve([*self._needs_of(files), *self._interpreter_of(program)]) - self._too_wide
+        shown = _rules(Access.PRIVATE, self._software | needed | named)
+        hidden = _rules(Access.HIDDEN, self._hidden)
+        forced = [*_rules(Access.HIDDEN, self._empty - named), *_rules(Access.PRIVATE, own), *caches]
+        return _merge([Rule("/", Access.HIDDEN), *shown, *hidden, *_rules(Access.PRIVATE, files)], forced)
+
+    @cached_property
+    def _software(self) -> set[str]:
+        found = [*software.SYSTEM]
+        for folder in (*self._variables.get("PATH", "").split(":"), f"{sys.prefix}/bin", f"{sys.base_prefix}/bin"):
+            if os.path.isabs(folder):
+                found += software.software_in(folder, self._occupied)
+        others = _resolve(software.paths_in(value for name, value in self._variables.items() if name != "PATH"))
+        return _resolve(found) | others - self._occupied
+
+    def _needs_of(self, files: Iterable[str]) -> Iterator[str]:
+        """Yield the installations of the teacher's programs and, for a script, its folder and the paths in it."""
+        for file in files:
+            yield from self._installations_of(file)
+            if file.endswith((".py", ".js", ".sh")) or software.shebang(Path(file)) is not None:
+                for path in (os.path.dirname(file), *software.paths_in_script(file)):
+                    if os.path.realpath(path) not in self._occupied:
+                        yield path
+                        yield from self._installations_of(path)
+
+    def _interpreter_of(self, program: Path) -> Iterator[str]:
+        """Yield the interpreter in a student's `#!` line, provided that it is part of an installation."""
+        for path in software.paths_in((software.shebang(program) or "").split()[:1]):
+            if os.access(path, os.X_OK) and (installations := [*self._installations_of(path)]):
+                yield from (path, *installations)
+
+    def _installations_of(self, file: str) -> Iterator[str]:
+        """Yield the installation of a program, and that of its target if it is a link."""
+        for path in filter(os.path.isfile, {file, os.path.realpath(file)}):
+            if os.access(path, os.X_OK):
+                yield from software.installation(os.path.dirname(path), self._occupied)
+
+    def _project_of(self, path: str) -> str:
+        """Return the folder that a program in place may use: for `kvs/target/release/master`, that is `kvs`."""
+        if os.path.islink(path):
+            return path
+        folder = Path(path) if os.path.isdir(path) else Path(path).parent
+        while folder.name.lower() in _PROJECT_PARTS and str(folder.parent) not in self._too_wide | self._empty:
+            folder = folder.parent
+        return str(folder)
+
+
+def author_rules(
+    texts: Sequence[str], project: Path | None, home: str, hidden: Iterable[str], mounts: Iterable[Rule]
+) -> list[Rule]:
+    """Return the rules for a run of `test`: everything is visible, but the temporary folders only as far as needed.
+
+    *texts* are the arguments, variables and link targets that may name paths there. *mounts* put the copy in place.
     """
-    named = _resolve(_command_paths(command, cwd))
-    installed = _resolve(
-        [sys.prefix, sys.base_prefix, *sys.path, *(p for value in variables for p in value.split(":"))]
-    )
-    concealed = {*TEMPORARY, *hidden}
-    nearby = {_surroundings(path) for path in named | installed if not os.path.islink(path)} | installed
-    if origin is None:  # The program runs in place and may use any part of its project.
-        nearby |= {_project_folder(path) for path in named}
-    elif origin.is_dir():
-        named.add(str(origin))
-    # A program directly in /tmp needs its neighbours, but one in a hidden folder doesn't get them.
-    named |= {os.path.dirname(path) for path in named if os.path.isfile(path)} & set(TEMPORARY)
-    # An overlay can't copy up folders of other users, so these need overlays that start below their parents.
-    writable = {home} if origin else {home, *(path for path in map(_surroundings, named) if _is_ours(path))}
-    wanted = dict.fromkeys(nearby | writable, True) | dict.fromkeys(concealed, False) | dict.fromkeys(named, True)
-    rules: dict[str, bool] = {}
-    for path, visible in sorted(wanted.items()):
-        inherited = next((rules[parent] for parent in map(str, Path(path).parents) if parent in rules), True)
-        if visible != inherited or path in writable or path in TEMPORARY:
-            rules[path] = visible
-    return [Rule(path, visible) for path, visible in rules.items()]
+    named = _resolve(software.paths_in([*texts, sys.prefix, sys.base_prefix, *sys.path]))
+    if project:
+        named |= _resolve(os.path.normpath(project / text) for text in texts if text.startswith("../"))
+        named.add(str(project))
+    nearby = named | {_outermost_in_temporary(path) for path in named}
+    # An overlay can't copy up folders of other users, so writable folders need overlays that start below those.
+    writable = {home, str(project.parent)} if project else {home}
+    forced = [*_rules(Access.HIDDEN, TEMPORARY), *_rules(Access.PRIVATE, writable), *_rules(Access.HIDDEN, hidden)]
+    inside = {path for path in nearby if project and Path(path).is_relative_to(project)}  # The copy has these.
+    return _merge(_rules(Access.PRIVATE, {"/", *nearby} - inside), [*forced, *mounts])
+
+
+def cache_rules(caches: Iterable[str], access: Access) -> list[Rule]:
+    """Return the rules for these folders, and for the links on the way to them."""
+    paths = _resolve(caches) - {"/", *TEMPORARY}
+    return [Rule(path, Access.PRIVATE if os.path.islink(path) else access) for path in paths]
 
 
 def covering_paths(paths: Iterable[Path]) -> list[str]:
@@ -106,61 +214,46 @@ def system_files(account: pwd.struct_passwd | None, home: str) -> dict[str, byte
     return {os.path.realpath(path): b"\n".join(lines) + b"\n" for path, lines in files.items()}
 
 
-def shebang(program: Path) -> str | None:
-    """Return the rest of a script's `#!` line, or None if there is no such line or file."""
-    if not os.path.isfile(program):
-        return None
-    with suppress(OSError), program.open("rb") as file:
-        if file.read(2) == b"#!":
-            return os.fsdecode(file.readline(512).removesuffix(b"\n"))
-    return None
+def _rules(access: Access, paths: Iterable[str]) -> list[Rule]:
+    return [Rule(path, access) for path in paths]
 
 
-def _command_paths(command: Sequence[str], cwd: Path) -> Iterator[str]:
-    """Yield everything in a command, or in its program's `#!` line, that may be a path outside *cwd*."""
-    program = command[0] if "/" in command[0] else shutil.which(command[0]) or command[0]
-    line = (shebang(cwd / program) or "").partition("\0")[0]  # The kernel stops there too.
-    for argument in (program, *command[1:], *line.split()):
-        yield from (argument, *re.split("[:=]", argument), *_EMBEDDED_PATH.findall(argument))
-        target = os.path.realpath(cwd / argument)
-        if not Path(target).is_relative_to(cwd) and not argument.startswith(".."):  # a link out of the submission
-            yield target
+def _merge(wanted: Sequence[Rule], forced: Sequence[Rule]) -> list[Rule]:
+    """Sort rules, of which the last for a path wins. Drop the *wanted* ones that change nothing."""
+    kept: dict[str, Rule] = {}
+    for path, rule in sorted({rule.path: rule for rule in (*wanted, *forced)}.items()):
+        outer = next((kept[parent].access for parent in _ancestors(path) if parent in kept), None)
+        if rule.access is not outer or rule in forced:
+            kept[path] = rule
+    return [*kept.values()]
+
+
+def _ancestors(path: str) -> Iterator[str]:
+    return map(str, Path(path).parents)
 
 
 def _resolve(paths: Iterable[str]) -> set[str]:
     """Return the real locations of the absolute paths that exist, and the symbolic links on the way to them."""
     resolved = set()
-    for text in paths:
-        path = Path(text).parent if "*" in text else Path(text)
+    for path in map(Path, paths):
         if not path.is_absolute() or not os.path.exists(path):
             continue
         link = next((step for step in (*reversed(path.parents), path) if step.is_symlink()), None)
-        resolved.add(os.path.normpath(link or path))
+        resolved.add(os.path.normpath(link or path).replace("//", "/"))
         if link:
             resolved |= _resolve([str(link.parent / link.readlink() / path.relative_to(link))])
-            resolved |= {str(link.parents[1])} if _is_in_virtual_environment(link) else set()
     return resolved
 
 
-def _is_ours(folder: str) -> bool:
-    """Check whether a folder belongs to the current user although one of its parents doesn't."""
-    owner, *parents = (path.stat().st_uid for path in (Path(folder), *Path(folder).parents))
-    return owner == os.geteuid() and any(parent != owner for parent in parents)
+def _is_course_in_system(occupied: str) -> bool:
+    """Check whether a folder with the teacher's files in it is one such as /opt/course."""
+    parent, name = os.path.split(occupied)
+    return parent in _MIXED_FOLDERS and occupied not in _MIXED_FOLDERS and name not in software.PREFIX_ENTRIES
 
 
-def _is_in_virtual_environment(path: Path) -> bool:
-    return path.parent.name == "bin" and os.path.exists(path.parent.with_name("pyvenv.cfg"))
-
-
-def _surroundings(path: str) -> str:
-    """Return the folder that belongs with a path: for `jdk/bin/java` that is `jdk`."""
-    folder = path if os.path.isdir(path) and not os.path.islink(path) else os.path.dirname(path)
-    return os.path.dirname(folder) if os.path.basename(folder) in ("bin", "shims") else folder
-
-
-def _project_folder(path: str) -> str:
+def _outermost_in_temporary(path: str) -> str:
     """Return the ancestor of a path that lies directly in a temporary folder, or else the path itself."""
-    return next((str(parent) for parent in Path(path).parents if str(parent.parent) in TEMPORARY), path)
+    return next((parent for parent in _ancestors(path) if os.path.dirname(parent) in TEMPORARY), path)
 
 
 def _read_lines(path: str) -> list[bytes]:

@@ -27,6 +27,7 @@ from typing import NamedTuple, NoReturn
 from formats.text import listed
 from rpc.process_table import HAS_PROC
 from tools.grading.running import folders
+from tools.grading.running.core_sharing import QuietWatch, Schedule
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage
 from tools.grading.running.isolation import become_subreaper, die_with_parent
 from tools.grading.running.process_tree import kill_descendants
@@ -38,6 +39,12 @@ from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspac
 __all__ = ["ROOT", "Job", "Workers"]
 
 _STOP_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
+
+_QUIET, _ACTIVE, _RESULT = b"q", b"a", b"r"
+"""Each message of a worker starts with one of these. A pickle follows the last."""
+
+_POLL_MILLISECONDS = 250
+"""How often the pool checks whether a quiet run has become idle."""
 
 _MAX_FOLDER_BYTES = 36
 """With a longer temporary folder, programs get a TMPDIR in /tmp, because a Unix socket's path has at most 103 bytes."""
@@ -80,8 +87,10 @@ class Workers:
     ) -> None:
         """Configure up to *number* workers, which start on demand.
 
-        The default is one per core, but programs that would share the network run one at a time.
-        With *isolate*, programs run in namespaces if the kernel allows it, and then can't see the *hidden* paths.
+        The default is one per core, but programs that would share the network run one at a time. Unless *number* is 1,
+        idle runs in namespaces don't count (core_sharing.py).
+        With *isolate*, programs run in namespaces if the kernel allows it (view.py). They then can't see the *hidden*
+        paths, even inside a visible folder.
         They run as *user*, if one is given. *own* names the module for `warm` jobs: a worker calls its `preload`
         once, and its `run_master` in each fork. With *inherit*, programs get this process's environment.
         """
@@ -147,35 +156,49 @@ class Workers:
             yield from self._run(chain(postponed, waiting))
 
     def _run(self, waiting: Iterator[Job]) -> Iterator[tuple[Job, RunResult]]:
-        running: dict[int, Job] = {}
+        schedule = Schedule(shares=self._number > 1 or (self._is_automatic and not self._shortage))
         idle = list(self._workers)
         done: list[tuple[Job, RunResult]] = []
         poller = select.poll()
-        capacity = 1
         while True:
-            while len(running) < capacity and (job := next(waiting, None)) is not None:
-                capacity = self._number if job.warm else self.jobs
+            while schedule.has_room():
+                is_repeat = bool(schedule.repeats)
+                if (job := schedule.repeats.pop(0) if is_repeat else next(waiting, None)) is None:
+                    break
+                schedule.cores = self._number if job.warm else self.jobs
                 try:
                     fd = idle.pop() if idle else self._start_worker()
                 except OSError as error:
                     done.append((job, failed_start(error)))
                     break
-                running[fd] = job
+                schedule.start(fd, job, is_repeat)
                 poller.register(fd, select.POLLIN)
                 self._workers[fd].send(job._replace(token=None))
-            if not running and not done:
+            if not schedule.running and not done:
                 return
             yield from done  # while the next jobs run
             done = []
-            for fd, _ in poller.poll() if running else ():
+            for fd, _ in poller.poll(_POLL_MILLISECONDS) if schedule.running else ():
+                message = self._receive(fd)
+                if isinstance(message, bool):
+                    schedule.set_quiet(fd, message)
+                    continue
                 poller.unregister(fd)
-                try:
-                    result = pickle.load(self._workers[fd].stream)
-                    self._shared.update(result.shared)
+                self._shared.update(message.shared)
+                if fd in self._workers:
                     idle.append(fd)
-                except (EOFError, OSError, pickle.UnpicklingError):  # The worker has died.
-                    result = RunResult(b"", b"", "lost", max(0, self._reap(fd)))
-                done.append((running.pop(fd), result))
+                if job := schedule.finish(fd, message):
+                    done.append((job, message))
+
+    def _receive(self, fd: int) -> RunResult | bool:
+        """Read a worker's next message: a result, or whether its run is quiet."""
+        try:
+            if (tag := os.read(fd, 1)) in (_QUIET, _ACTIVE):  # The stream's buffer would hide the next one from poll.
+                return tag == _QUIET
+            result: RunResult = pickle.load(self._workers[fd].stream)
+        except (EOFError, OSError, pickle.UnpicklingError):  # The worker has died.
+            return RunResult(b"", b"", "lost", max(0, self._reap(fd)))
+        return result
 
     @property
     def notes(self) -> list[str]:
@@ -194,10 +217,10 @@ class Workers:
     def has_namespaces(self) -> bool:
         """Whether runs are isolated, which an empty program finds out. Raises GraderError."""
         ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
-        if result.ending == "lost" and (failure := failure_of_run(result)):
+        if failure := failure_of_run(result):
             raise GraderError(failure)
         self._shared.clear()
-        self._config = self._config._replace(insists=result.ending == "ended" and NETWORK not in result.shared)
+        self._config = self._config._replace(insists=NETWORK not in result.shared)
         return NETWORK not in result.shared
 
     def require_namespaces(self) -> None:
@@ -248,7 +271,7 @@ def _stop_signals_blocked() -> Iterator[None]:
 def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
     """Run a worker until the process *parent* closes the socket *fd*, terminates the worker or dies.
 
-    The socket carries pickles: a `WorkerConfig`, and then jobs and their results. If the parent dies, the worker
+    The socket brings pickles: a `WorkerConfig`, and then jobs. If the parent dies, the worker
     removes the *temporary* folders. After a bug, it prints the traceback and exits with status 1.
     """
 
@@ -272,11 +295,12 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
     stream = connection.makefile("rwb")
     try:
         with suppress(EOFError, ConnectionError, pickle.UnpicklingError):  # The parent has closed the socket.
-            workspace = Workspace(pickle.load(stream))
+            watch = QuietWatch(lambda is_quiet: connection.sendall(_QUIET if is_quiet else _ACTIVE))
+            workspace = Workspace(pickle.load(stream), watch.sample)
             gc.freeze()  # Keep existing objects shared with forks.
             while os.getppid() == parent:
-                pickle.dump(workspace.run(pickle.load(stream)), stream)
-                stream.flush()
+                watch.reset()
+                connection.sendall(_RESULT + pickle.dumps(workspace.run(pickle.load(stream))))
     except BaseException:
         traceback.print_exc()
         shut_down(status=1)

@@ -19,7 +19,8 @@ import pwd
 import re
 import shutil
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cached_property
 from importlib import import_module
 from pathlib import Path
@@ -29,8 +30,18 @@ from rpc.process_table import HAS_PROC
 from tools.grading.running import cmake, folders
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.ports import SharedPorts
-from tools.grading.running.sandbox import EntryPoint, Input, Limits, Program, RunResult, failed_start, run
-from tools.grading.running.view import TEMPORARY, Rule, View, shebang, system_files, visibility_rules
+from tools.grading.running.sandbox import Activity, EntryPoint, Input, Limits, Program, RunResult, failed_start, run
+from tools.grading.running.software import caches_in, shebang
+from tools.grading.running.view import (
+    TEMPORARY,
+    Access,
+    GradingPolicy,
+    Rule,
+    View,
+    author_rules,
+    cache_rules,
+    system_files,
+)
 from tools.grading.running.working_copy import WorkingCopy
 
 NETWORK = "the network"
@@ -89,7 +100,7 @@ class Job(NamedTuple):
     warm: bool = False
     """Fork the preloaded master with the command's arguments, instead of executing the command."""
     builds: bool = False
-    """Run in `folder` itself, with the machine's network and files."""
+    """Run in `folder` itself, with the machine's network."""
     cwd: Path = Path()
     """Relative to `folder`."""
     packages: tuple[str, ...] = ()
@@ -116,8 +127,10 @@ class WorkerConfig(NamedTuple):
 class Workspace:
     """Runs the jobs of one worker."""
 
-    def __init__(self, config: WorkerConfig) -> None:
+    def __init__(self, config: WorkerConfig, observer: Callable[[Activity], None]) -> None:
+        """*observer* is called during the isolated runs of tests."""
         self._config = config
+        self._observer = observer
         self._folder = config.folder / str(os.getpid())
         self._scratch = self._folder / ".tmp"
         self._python_path = self._folder / ".python"
@@ -150,7 +163,7 @@ class Workspace:
             self._copy.discard()  # Other workers may need the space.
             folders.remove(self._folder)
             return failed_start(error)
-        hint = sandbox_hint(result, self._config.folder, self._config.inherit)
+        hint = sandbox_hint(result, self._config.folder, self._config.inherit and not self._has_namespaces)
         return result._replace(hint=f"{result.hint} {hint}".strip())
 
     def _check_space(self, result: RunResult) -> None:
@@ -203,7 +216,8 @@ class Workspace:
         self._copy.reset(None if job.builds else job.folder)
 
     def _program(self, job: Job, **extra: str) -> Program:
-        cwd = self._copy.path / job.cwd
+        is_in_place = self._config.inherit and not job.warm and self._has_namespaces
+        cwd = job.origin if job.origin and is_in_place else self._copy.path / job.cwd
         variables = self._inherited | {"HOME": str(self._scratch), "TMPDIR": str(self._tmpdir)} | extra
         variables["PYTHON_COLORS"] = "0"  # Tracebacks are parsed, and FORCE_COLOR would colour them even on a pipe.
         if "PWD" in variables:
@@ -214,17 +228,24 @@ class Workspace:
         )
 
     def _build(self, job: Job) -> RunResult:
-        """Build at the path that the runs will have. A PID namespace keeps a `pkill` in a Makefile away from us."""
+        """Build at the path that the runs will have."""
         assert job.folder
         self._set_up(job)
         program = self._program(job, HOME=self._inherited.get("HOME", str(self._scratch)))
         self._copy.discard()
         job.folder.rename(self._copy.path)
-        if self._config.inherit and job.origin:
-            cmake.relocate(self._copy.path / job.cwd, job.origin)
+        project = job.origin if self._config.inherit else None
         if self._owner:
             folders.change_owner(self._copy.path, *self._owner)
-        result = run(program._replace(own_pids=self._has_namespaces), job.given)
+        if self._has_namespaces:
+            program = program._replace(view=self._view_for(job, program.variables["HOME"]), network=True)
+        elif project:
+            cmake.relocate(self._copy.path / job.cwd, project)
+        result = run(program, job.given)
+        if project and program.view:  # The program may be a new file next to the project, where intake looks for it.
+            for neighbour in {*self._copy.path.iterdir()} - {self._copy.path / job.cwd}:
+                folders.remove(neighbour)
+            folders.mirror(project.parent, self._copy.path)
         self._copy.path.rename(job.folder)
         self._folder.with_suffix(".built").touch()
         return result
@@ -237,17 +258,21 @@ class Workspace:
 
     def _run_isolated(self, job: Job) -> RunResult:
         self._set_up(job)
-        protected = self._real_home not in self._trial.shared and self._real_home
+        protected = self._config.inherit and self._real_home not in self._trial.shared and self._real_home
         variables = self._test_variables(inherit_home=bool(protected))
         view = self._view_for(job, protected or str(self._private_home))
-        return run(self._program(job, **variables)._replace(view=view), job.given)
+        for link in self._linked_environments(job):  # At the project's own path, it would lead to itself.
+            link.unlink()
+            link.mkdir()
+        return run(self._program(job, **variables)._replace(view=view, observer=self._observer), job.given)
 
     def _run_shared(self, job: Job) -> RunResult:
         self._set_up(job, self._ports.hook)
         variables = self._test_variables(inherit_home=False)
         java = f'-Duser.home="{self._private_home}" -Djava.io.tmpdir="{self._tmpdir}"'  # It ignores HOME and TMPDIR.
         variables["JAVA_TOOL_OPTIONS"] = f"{java} {self._inherited.get('JAVA_TOOL_OPTIONS', '')}".strip()
-        result = run(self._program(job, **variables)._replace(observer=self._ports.sample), job.given)
+        program = self._program(job, **variables)._replace(observer=lambda activity: self._ports.sample(activity.pids))
+        result = run(program, job.given)
         home = ["the existing entries of your home folder"] if self._config.inherit else []
         return result._replace(
             stdout=_JAVA_NOTICE.sub(b"", result.stdout),
@@ -276,22 +301,54 @@ class Workspace:
         return variables | {"HOME": str(self._private_home)}
 
     def _view_for(self, job: Job, home: str) -> View:
-        key = job.command, job.folder, job.origin
+        key = job.command, job.folder, job.origin, job.builds
         if key not in self._latest_view:
-            hidden = [str(self._config.folder), str(self._config.short_folder), *self._config.hidden]
-            cwd, needed = self._copy.path / job.cwd, [*self._inherited.values()]
-            if self._config.inherit and job.origin:
-                targets = (os.path.realpath(link) for link in self._copy.links() if Path(link).is_relative_to(cwd))
-                needed += [str(job.origin.parent), *(path for path in targets if not path.startswith(hidden[0]))]
             # A build may have recorded absolute paths in another worker's folder, as CMake and venv do.
             builders = {marker.with_suffix("") for marker in self._config.folder.glob("*.built")}
             view = self._view._replace(
-                rules=visibility_rules(job.command, cwd, job.origin, needed, hidden, home),
+                rules=self._author_rules(job, home) if self._config.inherit else self._grading_rules(job),
                 files=system_files(self._account, home),
                 aliases=sorted({*builders, self._shortcut} - {self._folder}),
             )
             self._latest_view = {key: view}
         return self._latest_view[key]
+
+    def _grading_rules(self, job: Job) -> list[Rule]:
+        commands = [*job.command, job.build, *job.packages]
+        caches = caches_in([*commands, *(f"{name}='{value}'" for name, value in self._inherited.items())])
+        for cache in caches if job.builds else ():
+            with suppress(OSError):  # It exists, or else the build will report the problem.
+                os.makedirs(cache)
+                if self._owner:
+                    os.chown(cache, *self._owner)
+        rules = cache_rules(caches, Access.SHARED if job.builds else Access.PRIVATE)
+        return self._policy.rules(commands, self._copy.path / job.cwd / job.command[0], job.origin, rules)
+
+    def _author_rules(self, job: Job, home: str) -> list[Rule]:
+        cwd = self._copy.path / job.cwd
+        mounts = [Rule(str(job.origin), Access.SHARED, str(cwd))] if job.origin else []
+        if job.builds:  # The runs need what it writes outside the project too.
+            return [Rule("/", Access.SHARED), *mounts, *(Rule(path, Access.HIDDEN) for path in self._scratch_folders)]
+        mounts += [Rule(os.readlink(link), Access.PRIVATE) for link in self._linked_environments(job)]
+        targets = [os.readlink(link) for link in self._copy.links() if Path(link).is_relative_to(cwd)]
+        texts = [*job.command, *self._inherited.values(), *targets, shebang(cwd / job.command[0]) or ""]
+        return author_rules(texts, job.origin, home, self._scratch_folders, mounts)
+
+    def _linked_environments(self, job: Job) -> list[Path]:
+        """List the links in a student's copy that stand for the project's virtual environments."""
+        if not (self._config.inherit and job.origin):
+            return []
+        cwd = self._copy.path / job.cwd
+        links = [link for link in map(Path, self._copy.links()) if link.is_relative_to(cwd)]
+        return [link for link in links if link.readlink() == job.origin / link.relative_to(cwd)]
+
+    @property
+    def _scratch_folders(self) -> set[str]:
+        return {str(self._config.folder), str(self._config.short_folder)}
+
+    @cached_property
+    def _policy(self) -> GradingPolicy:
+        return GradingPolicy({*self._config.hidden, *self._scratch_folders}, self._real_home, self._inherited)
 
     @property
     def _has_namespaces(self) -> bool:
@@ -303,7 +360,7 @@ class Workspace:
     def _trial(self) -> RunResult:
         """Run an empty program, to find out how much isolation the kernel allows the programs' user."""
         self._folder.mkdir(exist_ok=True)
-        view = self._view._replace(rules=[Rule(self._real_home, visible=True)] if self._real_home else [])
+        view = self._view._replace(rules=[Rule(path, Access.PRIVATE) for path in ("/", self._real_home) if path])
         return run(Program([], Path("/"), {}, Limits(), view, self._config.user, lambda _: os._exit(0)), Input(()))
 
     @cached_property
