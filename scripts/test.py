@@ -259,7 +259,8 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
         if names := cmake.external_downloads(cache, Path.cwd()):
             raise CannotRunError(
                 f"without namespaces, CMake would download {listed(names)} again, over the files outside this folder. "
-                f"To use those, run `cmake -DFETCHCONTENT_FULLY_DISCONNECTED=ON {shlex.quote(str(cache.parent))}`"
+                "Keep downloads inside it, or make FetchContent use the present ones with "
+                f"`cmake -DFETCHCONTENT_FULLY_DISCONNECTED=ON {shlex.quote(str(cache.parent))}`"
             )
     if caches and not rules.build:  # The copy's CMake files are relocated as part of a build.
         rules = replace(rules, build="true")

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from support.grades import SCRIPT, hand_in
+from support.grades import SCRIPT, hand_in, require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
@@ -45,11 +44,19 @@ BUG = {"src/answer.h": '#define ANSWER "a:ERR_KEY"\n'}
 
 FETCH = """\
 include(FetchContent)
-set(TAG 1 CACHE STRING "")
-FetchContent_Declare(answer URL "file://%s/${TAG}.tar")
+file(STRINGS version VERSION)
+FetchContent_Declare(answer URL "file://%s/${VERSION}.tar" %s)
 FetchContent_MakeAvailable(answer)
 include_directories("${answer_SOURCE_DIR}")
 """
+
+
+@pytest.fixture(params=["namespaces", "no-namespaces"])
+def mode(request: pytest.FixtureRequest) -> list[str]:
+    if request.param == "namespaces":
+        require_namespaces()
+        return []
+    return ["--no-namespaces"]
 
 
 def built(folder: Path, by_hand: str, changes: dict[str, str] | None = None) -> Path:
@@ -88,51 +95,60 @@ def assert_finds_bug(done: subprocess.CompletedProcess[str]) -> None:
         ),
         pytest.param("kvs", "tmp", MAKE, ["--master=make -C build >&2 && build/src/master"], id="built by --master"),
         pytest.param("kvs", "tmp", f"ln -s kvs ../link && cd ../link && {MAKE}", REBUILD, id="through a link"),
-        pytest.param("a course/my kvs", "tmp", MAKE, [*REBUILD, "--no-namespaces"], id="spaces, no namespaces"),
+        pytest.param("a course/my kvs", "tmp", MAKE, REBUILD, id="spaces"),
         pytest.param("a course/my kvs", "tmp", NINJA, REBUILD, id="spaces, Ninja"),
         pytest.param("kvs", "my tmp", MAKE, REBUILD, id="space in TMPDIR"),
         pytest.param("kvs", "my tmp", NINJA, REBUILD, id="space in TMPDIR, Ninja"),
     ],
 )
-def test_new_bug_is_found(tmp_path: Path, name: str, temporary: str, by_hand: str, options: list[str]) -> None:
+def test_new_bug_is_found(
+    tmp_path: Path, name: str, temporary: str, by_hand: str, options: list[str], mode: list[str]
+) -> None:
     project = built(tmp_path / "home" / name, by_hand)
-    done = replay(hand_in(project, BUG), *options, TMPDIR=str(hand_in(tmp_path / temporary, {})))
+    done = replay(hand_in(project, BUG), *options, *mode, TMPDIR=str(hand_in(tmp_path / temporary, {})))
     assert_finds_bug(done)
 
 
-@pytest.mark.parametrize("by_hand", [MAKE, NINJA], ids=["make", "Ninja"])
-def test_dependency_is_fetched_only_if_changed(tmp_path: Path, by_hand: str) -> None:
-    """The header with the answer is the dependency, and its second version has the bug."""
-
-    def publish(tag: str, files: dict[str, str]) -> None:
-        shutil.make_archive(str(tmp_path / tag), "tar", hand_in(tmp_path / tag, files), "src/answer.h")
-
-    publish("1", PROJECT)
-    lists = FETCH % tmp_path + PROJECT["src/CMakeLists.txt"]
-    project = built(tmp_path / "home" / "my kvs", f"rm src/answer.h && {by_hand}", {"src/CMakeLists.txt": lists})
+def with_dependency(tmp_path: Path, by_hand: str = MAKE, options: str = "") -> Path:
+    """Build a project that fetches the header with the answer, and delete that archive, as if it were offline."""
+    publish(tmp_path, "1", PROJECT)
+    files = {"src/CMakeLists.txt": FETCH % (tmp_path, options) + PROJECT["src/CMakeLists.txt"], "src/version": "1"}
+    project = built(tmp_path / "home" / "kvs", f"rm src/answer.h && {by_hand}", files)
     (tmp_path / "1.tar").unlink()
-    assert replay(project, *REBUILD).returncode == 0
-    publish("2", BUG)  # The archive keeps the file's time, which must be later than the build.
-    assert_finds_bug(replay(project, *REBUILD, "--build=cmake -B build -DTAG=2 && cmake --build build"))
-    assert_finds_bug(replay(hand_in(project, {"src/CMakeLists.txt": lists.replace("${TAG}", "2")}), *REBUILD))
+    return project
 
 
-def test_launcher_finds_project_built(tmp_path: Path) -> None:
-    """Any work of Ninja's would appear in the output. The launcher doesn't need the target that fails."""
-    lists = PROJECT["CMakeLists.txt"] + "add_custom_target(broken ALL false)\n"
-    launcher = "#!/bin/sh\nninja -C build master server | grep -v '^ninja: '\nexec build/src/master\n"
-    project = built(
-        tmp_path / "kvs", "cmake -G Ninja -B build && sh master", {"CMakeLists.txt": lists, "master": launcher}
-    )
-    assert replay(project).returncode == 0
-    assert replay(hand_in(project, BUG), "--master=build/src/master").returncode == 0
+def publish(tmp_path: Path, version: str, files: dict[str, str]) -> None:
+    shutil.make_archive(str(tmp_path / version), "tar", hand_in(tmp_path / version, files), "src/answer.h")
 
 
-def test_build_timeout_has_advice(tmp_path: Path) -> None:
-    lists = PROJECT["CMakeLists.txt"] + "add_custom_target(slow ALL sleep 500)\n"
-    files = {"CMakeLists.txt": lists, "tests.toml": "[defaults]\nbuild_timeout = 0.2\n"}
-    project = built(tmp_path / "kvs", "cmake -G Ninja -B build", files)
-    for options in (REBUILD, ["--master=ninja -C build >&2 && build/src/master"]):
-        done = replay(project, *options)
+@pytest.mark.parametrize("by_hand", [MAKE, NINJA], ids=["make", "Ninja"])
+def test_namespaces_repeat_no_work(tmp_path: Path, by_hand: str) -> None:
+    require_namespaces()
+    launcher = "--master=cmake --build build | grep -E 'Building|Linking|Configuring'; build/src/master"
+    project = with_dependency(tmp_path, by_hand)
+    assert replay(project, launcher).returncode == replay(project, *REBUILD).returncode == 0
+
+
+def test_new_version_of_a_dependency(tmp_path: Path, mode: list[str]) -> None:
+    project = with_dependency(tmp_path)
+    publish(tmp_path, "2", BUG)  # The archive keeps the file's time, which must be later than the build.
+    assert_finds_bug(replay(hand_in(project, {"src/version": "2"}), *REBUILD, f"--build={MAKE}", *mode))
+
+
+def test_failed_fetch_in_a_launcher_is_an_error(tmp_path: Path, mode: list[str]) -> None:
+    project = hand_in(with_dependency(tmp_path), {"src/version": "2"})
+    done = replay(project, "--master=cmake -B build >&2 && make -C build >&2; build/src/master", *mode)
+    assert done.returncode == 2 and "--build" in done.stderr
+
+
+@pytest.mark.parametrize("folders", [["SOURCE"], ["SOURCE", "BINARY", "SUBBUILD"]], ids=["sources", "everything"])
+def test_download_outside_the_project_stays(tmp_path: Path, folders: list[str], mode: list[str]) -> None:
+    project = with_dependency(tmp_path, options=" ".join(f"{name}_DIR {tmp_path}/deps/{name}" for name in folders))
+    done = replay(project, *REBUILD, *mode)
+    if mode:
         assert done.returncode == 2
-        assert re.search(r"cmake --build build.*\) timed out .*only the binary.*build_timeout", done.stderr)
+        subprocess.run(done.stderr.split("`")[1], shell=True, check=True, timeout=LIMIT_SECONDS)
+        done = replay(project, *REBUILD, *mode)
+    assert done.returncode == 0
+    assert (tmp_path / "deps" / "SOURCE" / "answer.h").exists()

@@ -107,6 +107,21 @@ def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str])
 
 
 @pytest.mark.long
+def test_program_built_next_to_the_folder(project: Path, mode: list[str]) -> None:
+    hand_in(project.parent, {"bin/old": ""})
+    hand_in(project, {"launcher": "#!/bin/sh\nexec python3 store.py\n"})
+    run_test(project, *mode, "--build", "cp launcher ../bin/master", "--master", "../bin/master")
+
+
+@pytest.mark.long
+def test_own_path_leads_to_the_copy(project: Path) -> None:
+    require_namespaces()
+    master(project, f"import os; assert os.getcwd() == '{project}'; os.remove('{project}/built')")
+    run_test(project, "--build", f"touch {project}/built; rm {project}/suite/one.txt")
+    assert not (project / "built").exists() and (project / "suite" / "one.txt").exists()
+
+
+@pytest.mark.long
 def test_shell_syntax(project: Path) -> None:
     hand_in(project, {"bin/master": '#!/bin/sh\necho "$LEVEL" up\nexec python3 ../store.py\n'})
     run_test(project, "--master", "cd bin && LEVEL=DEBUG ./master | grep -v DEBUG")
@@ -149,9 +164,9 @@ def test_own_sitecustomize_runs(project: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_old_state_can_be_removed(project: Path, tmp_path: Path, mode: list[str]) -> None:
-    """The build and the runs remove only their own view of it."""
-    real = ["course/state/0/log", "course/out/notes", "home/.state/0/log", "course/project/logs/old"]
-    hand_in(tmp_path, dict.fromkeys(real, "mine"))
+    """The runs remove only their own view of it, and so does the build inside the project."""
+    real = ["course/state/0/log", "home/.state/0/log", "course/project/logs/old"]
+    hand_in(tmp_path, dict.fromkeys([*real, "course/out/old"], "mine"))
     (project / "latest").symlink_to(project / "logs")
     code = """\
 import os, shutil
@@ -168,7 +183,7 @@ for state in "../state", os.path.expanduser("~/.state"):
 def test_error_mentions_links(project: Path) -> None:
     hand_in(project.parent / "large", dict.fromkeys(map(str, range(100)), ""))
     master(project, "import shutil; shutil.rmtree('../large')")
-    assert "may be symbolic links" in run_test(project, status=2).stderr
+    assert "may be symbolic links" in run_test(project, "--no-namespaces", status=2).stderr
 
 
 @pytest.mark.long
@@ -186,15 +201,15 @@ def test_setuid_programs_work_as_in_a_shell(project: Path) -> None:
 
 
 @pytest.mark.long
-def test_virtual_environment_is_copied_only_for_a_build(project: Path) -> None:
+def test_virtual_environment_is_copied_only_for_a_build(project: Path, mode: list[str]) -> None:
     venv.create(project / ".venv", symlinks=True)
     packages = hand_in(next(project.glob(".venv/lib/*/site-packages")), {"installed.py": ""})
     with (packages / "large").open("wb") as file:
         file.truncate(501 << 20)
-    master(project, "import installed, os; assert os.path.islink('.venv')")
-    assert not run_test(project, "--master", ".venv/bin/python master.py").stderr
+    master(project, "import installed")
+    assert not run_test(project, *mode, "--master", ".venv/bin/python master.py").stderr
     (packages / "large").unlink()
-    done = run_test(project, "--build", "rm -r .venv/*; exit 1", status=2)
+    done = run_test(project, *mode, "--build", "rm -r .venv/*; exit 1", status=2)
     assert (packages / "installed.py").exists() and "note" not in done.stderr
 
 

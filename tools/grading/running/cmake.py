@@ -23,9 +23,9 @@ _BANNER = b"# CMAKE generated file"
 _HEAD_BYTES = 1 << 12
 
 _DISCONNECTED = re.compile(r"(?mi)^FETCHCONTENT_FULLY_DISCONNECTED:\w+=(ON|TRUE|YES|1)$")
-_FETCHED = re.compile(r"(?m)^FETCHCONTENT_SOURCE_DIR_(.+):PATH=$")
+_FETCHED = re.compile(r"(?m)^FETCHCONTENT_SOURCE_DIR_(.+?):\w+=(.*)")
 """FetchContent adds this cache entry for each dependency. It is empty unless the user supplies the sources."""
-_DOWNLOAD_RECORD = re.compile(r"(.+?)(?:-populate)?-(?:git|url|hg|svn|cvs)info\.txt")
+_DOWNLOAD_RECORD = re.compile(r"(.+?)(-populate)?-(?:git|url|hg|svn|cvs)info\.txt")
 """ExternalProject, which FetchContent uses, records each download in such a file."""
 
 _PATH_START = rb"""(?<![^\s"'=;:,(\[<>])(?P<option>-[A-Za-z]+)?"""
@@ -41,14 +41,14 @@ def find_caches(folder: Path) -> list[Path]:
 def external_downloads(cache: Path, project: Path) -> list[str]:
     """Name the dependencies of a build folder that CMake would download to a place outside *project*, or may."""
     entries = os.fsdecode(cache.read_bytes())
-    if _DISCONNECTED.search(entries):
-        return []
-    is_inside = dict.fromkeys(map(str.lower, _FETCHED.findall(entries)), False)
+    fetched = {name.lower(): sources for name, sources in _FETCHED.findall(entries)}
+    is_inside = {name: False for name, sources in fetched.items() if not sources and not _DISCONNECTED.search(entries)}
     for file in map(Path, _regular_files(project)):
-        if name := _DOWNLOAD_RECORD.fullmatch(file.name):
-            sources = re.findall(r"(?m)^source_dir=(.*)", os.fsdecode(file.read_bytes()))
-            if sources and (name[1] in is_inside or file.is_relative_to(cache.parent)):
-                is_inside[name[1]] = Path(os.path.realpath(sources[0])).is_relative_to(project)
+        if record := _DOWNLOAD_RECORD.fullmatch(file.name):
+            name, is_fetched = record[1], record[2] or record[1] in fetched
+            if name in is_inside if is_fetched else file.is_relative_to(cache.parent):
+                for folder in re.findall(r"(?m)^source_dir=(.*)", os.fsdecode(file.read_bytes())):
+                    is_inside[name] = Path(os.path.realpath(folder)).is_relative_to(project)
     return sorted(name for name, inside in is_inside.items() if not inside)
 
 

@@ -258,7 +258,7 @@ class Workspace:
 
     def _run_isolated(self, job: Job) -> RunResult:
         self._set_up(job)
-        protected = self._config.inherit and self._real_home not in self._trial.shared and self._real_home
+        protected = not (self._config.inherit and self._real_home in self._trial.shared) and self._real_home
         variables = self._test_variables(inherit_home=bool(protected))
         view = self._view_for(job, protected or str(self._private_home))
         for link in self._linked_environments(job):  # At the project's own path, it would lead to itself.

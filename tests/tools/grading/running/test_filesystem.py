@@ -36,11 +36,11 @@ def twins(folder: Path, program: str) -> list[str | Path]:
 
 
 def machine(tmp_path: Path, setup: str = "", unshare: tuple[str, ...] = UNSHARE) -> list[str]:
-    """Return a wrapper that grades in private namespaces, where /srv is tmp_path/disk and holds the home folders."""
+    """Return a wrapper that grades in private namespaces, where /media is tmp_path/disk and holds the home folders."""
     require_namespaces()
-    accounts = "root:x:0:0::/srv/home:/bin/sh\nteacher:x:54321:54321::/srv/staff/teacher:/bin/sh\n"
+    accounts = "root:x:0:0::/media/home:/bin/sh\nteacher:x:54321:54321::/media/staff/teacher:/bin/sh\n"
     hand_in(tmp_path, {"passwd": accounts, "disk/home/old": "old\n"})
-    mounts = f"cd {tmp_path}; mount --bind disk /srv; mount --bind passwd /etc/passwd"
+    mounts = f"cd {tmp_path}; mount --bind disk /media; mount --bind passwd /etc/passwd"
     return [*unshare, "sh", "-ec", f'{mounts}\n{setup}\nexec "$@"', "sh"]
 
 
@@ -48,9 +48,9 @@ def machine(tmp_path: Path, setup: str = "", unshare: tuple[str, ...] = UNSHARE)
 def test_writes_are_discarded(tests: Path, tmp_path: Path) -> None:
     temporary = [Path(folder, f"daadkvs-{os.getpid()}.state") for folder in ("/tmp", "/var/tmp", "/dev/shm")]
     relative = ["data", "../data", "../../data", "../../../data", "$HOME/data"]
-    program = stateful(*temporary, *relative, "/srv/data", "~root/data", "'/srv/a,b:c/data'", "/srv/mounted/data")
-    setup = "mkdir /srv/a,b:c /srv/mounted; mount -t tmpfs tmpfs /srv/mounted"
-    options = twins(tmp_path, program + "rm ~root/old\n")
+    program = stateful(*temporary, *relative, "~root/data", "/media/x/data", "'/media/x/a,b:c/data'", "/media/x/m/data")
+    setup = "mkdir -p /media/x/a,b:c /media/x/m; mount -t tmpfs tmpfs /media/x/m"
+    options = [*twins(tmp_path, program + "rm /media/home/old\n"), "--master", "env X=/media/x:/media/home ./master"]
     done = grade(tests, *options, "--fail-under", "100", wrapper=machine(tmp_path, setup))
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
     assert "shared" not in done.stdout
@@ -65,31 +65,39 @@ def test_home_of_ordinary_user(tests: Path, tmp_path: Path, mode: int) -> None:
     home = hand_in(tmp_path / "disk" / "staff" / "teacher", {})
     os.chown(home, 54321, 54321)
     home.parent.chmod(mode)
-    wrapper = machine(tmp_path, "mkdir /srv/staff/other; mount -t tmpfs tmpfs /srv/staff/other", ("unshare", "--mount"))
-    options = [*twins(tmp_path, stateful("/srv/staff/teacher/data", "/srv/staff/other/data")), "--user", "teacher"]
+    wrapper = machine(
+        tmp_path, "mkdir /media/staff/other; mount -t tmpfs tmpfs /media/staff/other", ("unshare", "--mount")
+    )
+    options = [*twins(tmp_path, stateful("/media/staff/teacher/data", "/media/staff/other/data")), "--user", "teacher"]
+    options += ["--master", "env X=/media/staff/other ./master"]
     assert scores(tests, *options, wrapper=wrapper, TMPDIR="/tmp") == {"ann": 1, "bob": 1}
     assert not [*home.iterdir()]
 
 
 @pytest.mark.long
 def test_fallback_without_overlays(tests: Path, tmp_path: Path) -> None:
-    """The kernel stacks at most two overlays, so it refuses the grader's on /srv."""
+    """The kernel stacks at most two overlays, so it refuses the grader's on /media."""
     setup = """
-        mkdir layers; mount -t tmpfs tmpfs layers; cd layers; mkdir -p lower/home middle u1 w1 u2 w2
+        mkdir layers; mount -t tmpfs tmpfs layers; cd layers; mkdir -p lower/home lower/x middle u1 w1 u2 w2
         mount -t overlay overlay -o lowerdir=lower,upperdir=u1,workdir=w1,userxattr middle
-        mount -t overlay overlay -o lowerdir=middle,upperdir=u2,workdir=w2,userxattr /srv
+        mount -t overlay overlay -o lowerdir=middle,upperdir=u2,workdir=w2,userxattr /media
     """
-    options = twins(tmp_path, stateful("../../data", "~root/data"))
+    options = [*twins(tmp_path, stateful("../../data", "~root/data")), "--master", "env X=/media/x ./master"]
     done = grade(tests, *options, "--fail-under", "100", "--quiet", wrapper=machine(tmp_path, setup))
-    assert (done.returncode, done.stderr) == (0, "note: the runs shared /srv, so they could affect each other\n")
+    assert (done.returncode, done.stderr) == (0, "note: the runs shared /media/x, so they could affect each other\n")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("forbidden", [False, True], ids=["by option", "by the kernel"])
 def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: bool) -> None:
     wrapper = machine(tmp_path, "echo 0 > /proc/sys/user/max_user_namespaces") if forbidden else []
-    options = twins(tmp_path, stateful("data", "../data", "$HOME/data")) + ([] if forbidden else ["--no-namespaces"])
-    done = grade(tests, *options, "--fail-under", "100", wrapper=wrapper)
+    options = twins(tmp_path, stateful("data", "../data", "$HOME/data"))
+    if forbidden:
+        refused = grade(tests, *options, "--csv", tmp_path / "marks.csv", wrapper=wrapper)
+        assert (refused.returncode, refused.stdout) == (2, "") and "--no-namespaces" in refused.stderr
+        assert not (tmp_path / "marks.csv").exists()
+        assert scores(tests, "--master", "echo a:b", wrapper=wrapper) == {"echo": 1}
+    done = grade(tests, *options, "--no-namespaces", "--fail-under", "100", wrapper=wrapper)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network") == 1
 
@@ -104,11 +112,32 @@ def test_noexec_temporary_folder(tests: Path, tmp_path: Path, rule: str) -> None
 
 
 @pytest.mark.long
-def test_builds_share_their_cache(tests: Path, tmp_path: Path) -> None:
-    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'echo built >> $GOCACHE/log'\n"})
-    cache = hand_in(tmp_path / "cache", {})
-    assert scores(tests, *twins(tmp_path, SHELL), GOCACHE=str(cache)) == {"ann": 1, "bob": 1}
+@pytest.mark.parametrize("where", ["environment", "command"])
+def test_builds_share_a_named_cache(tests: Path, tmp_path: Path, where: str) -> None:
+    """It doesn't exist yet. The runs can read it, but not change it."""
+    require_namespaces()
+    cache = tmp_path / "new" / "cache"
+    setting, variables = (f"GOCACHE={cache};", {}) if where == "command" else ("", {"GOCACHE": str(cache)})
+    hand_in(tests, {"tests.toml": f"[defaults]\nbuild = '{setting} echo built >> $GOCACHE/log'\n"})
+    program = f"#!/bin/sh\ngrep -q built {cache}/log && echo ran >> {cache}/log && echo a:b\n"
+    assert scores(tests, *twins(tmp_path, program), **variables) == {"ann": 1, "bob": 1}
     assert (cache / "log").read_text() == "built\nbuilt\n"
+
+
+@pytest.mark.long
+def test_builds_are_isolated_but_have_the_network(tests: Path, tmp_path: Path) -> None:
+    require_namespaces()
+    course = hand_in(tmp_path, {"notes": "mine", "given/Makefile": ""})
+    build = f"""\
+#!/bin/sh -eC
+test ! -e {course}/notes && test ! -e {tests}/one.txt && rm $1/Makefile && echo > /tmp/daadkvs-{os.getpid()}.state
+test $? = 0 && test $(readlink /proc/self/ns/net) = '{os.readlink("/proc/self/ns/net")}'
+"""
+    hand_in(tests, {"tests.toml": f"[defaults]\nbuild = './build {course}/given'\n"})
+    options = twins(tmp_path, SHELL)
+    hand_in(tmp_path, {"ann/build": build, "bob/build": build})
+    assert scores(tests, *options) == {"ann": 1, "bob": 1}
+    assert (course / "given" / "Makefile").exists()
 
 
 def test_absolute_paths_from_the_build(tests: Path, tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import venv
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from support.grades import (
     CORRECT,
     SCRIPT,
     SHELL,
+    UNSHARE,
     hand_in,
     marks,
     require_namespaces,
@@ -32,8 +34,8 @@ def test_needed_files_under_tmp(tests: Path, tmp_path: Path, how: str) -> None:
     options = ["--master", f"{sys.executable} '{main}'"]
     variables = {}
     if how == "its interpreter":
-        (folder / "python").symlink_to(sys.executable)
-        handed_in = hand_in(tmp_path / "in", {"ann": f'#!{folder / "python"}\nprint("a:b")\n'}) / "ann"
+        venv.create(folder, symlinks=True)
+        handed_in = hand_in(tmp_path / "in", {"ann": f'#!{folder}/bin/python\nprint("a:b")\n'}) / "ann"
         options = ["--submissions", str(handed_in)]
     elif how == "on the path":
         options, variables = ["--master", "main.py"], {"PATH": f"{folder}:{os.environ['PATH']}"}
@@ -63,6 +65,85 @@ cat {tmp_path}/in/ann/answer
     options = ["--master", tmp_path / "wrapper"] if wrapped else []
     results = marks(tests, "--submissions", ann, bob, "--class", tmp_path / "class.csv", *options)
     assert [result["tests"][0]["passed"] for result in results.values()] == [True, True], results
+
+
+def check_view(tests: Path, shown: list[Path], hidden: list[Path], *options: str | Path, **keywords) -> None:
+    """Grade a submission that passes only if it can read the *shown* files, and none of the *hidden* ones."""
+    require_namespaces()
+    lines = [f"test -s '{path}' || echo 'missing {path}'" for path in shown]
+    lines += [f"test -s '{path}' && echo 'visible {path}'" for path in hidden]
+    ann = hand_in(tests.parent / "in" / "ann", {"master": "\n".join(["#!/bin/sh", *lines, "echo a:b\n"])})
+    (found,) = marks(tests, "--submissions", ann, *options, **keywords).values()
+    assert found["score"] == 1, found
+
+
+def create(folder: Path, *names: str) -> list[Path]:
+    hand_in(folder, dict.fromkeys(names, "text\n"))
+    return [folder / name for name in names]
+
+
+@pytest.mark.long
+def test_toolchains_in_the_home_folder(tests: Path, tmp_path: Path) -> None:
+    home = tmp_path / "home"
+    shown = create(home, "bin/tool", ".local/lib/module", ".pyenv/shims/tool", ".pyenv/versions/3/tool", "jdk/conf/x")
+    shown += create(home, "linked/bin/tool", "linked/lib/x", "editable/module.py", "exam/bin/tool", "exam/script")
+    hidden = create(home, "notes", ".local/share/notes", "exam/marks.csv", "go/src/solution.go", "go/pkg/x")
+    hand_in(home, {"venv/lib/python3/site-packages/course.pth": f"{home}/editable\n{home}\n"})
+    for name in ("linked/bin/tool", "exam/script"):
+        (home / "bin" / name.replace("/", "-")).symlink_to(home / name)
+    folders = ("", "bin", ".local/bin", ".pyenv/shims", "exam/bin", "go/bin", "venv/bin")
+    path = ":".join([os.environ["PATH"], *(str(hand_in(home / name, {})) for name in folders)])
+    check_view(tests, shown, hidden, HOME=str(home), PATH=path, JAVA_HOME=str(home / "jdk"))
+
+
+@pytest.mark.long
+def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
+    shown = create(tmp_path, "exam/a.jar", "include/a.h", "jars/b.jar", "a b/data", "tools/helper", "by-script/data")
+    hidden = create(tmp_path, "exam/marks.csv", "jars/notes", "in-a-comment/data")
+    wrapper = f"#!/bin/sh\n# {tmp_path}/in-a-comment\ncd {tmp_path}; ls {tmp_path}/by-script >&2; cd - >&2; ./master\n"
+    hand_in(tmp_path, {"tools/wrapper": wrapper})
+    build = f'true / /tmp -cp .:{tmp_path}/exam/a.jar -I{tmp_path}/include {tmp_path}/jars/*.jar "{tmp_path}/a b"'
+    hand_in(tests, {"tests.toml": f"[defaults]\nbuild = '{build}'\n"})
+    check_view(tests, shown, [*hidden, tests / "one.txt"], "--master", tmp_path / "tools" / "wrapper")
+
+
+@pytest.mark.long
+def test_course_in_a_system_folder(tmp_path: Path) -> None:
+    require_namespaces()
+    hand_in(tmp_path / "opt", {"course/tests/one.txt": SCRIPT, "course/marks.csv": "x", "jdk/release": "x"})
+    program = "#!/bin/sh\ncat /opt/course/marks.csv; test -s /opt/jdk/release && echo a:b\n"
+    hand_in(tmp_path / "opt", {"course/ann/master": program})
+    if any(Path(path).resolve().is_relative_to("/opt") for path in (sys.executable, __file__)):
+        pytest.skip("the test covers /opt")
+    wrapper = [*UNSHARE, "sh", "-ec", 'mount --bind "$0" /opt; exec "$@"', str(tmp_path / "opt")]
+    options = ["--submissions", "/opt/course/ann"]
+    assert scores(Path("/opt/course/tests"), *options, wrapper=wrapper, TMPDIR=str(tmp_path)) == {"ann": 1}
+
+
+@pytest.mark.long
+def test_students_cannot_name_paths(tests: Path, tmp_path: Path) -> None:
+    require_namespaces()
+    solution = hand_in(tmp_path / "solution", {"master": SHELL, "answer": "a:b\n"})
+    programs = {
+        "ann/master": f"#!{solution}/master\n",
+        "bob/master": f"#!/bin/cat {solution}/answer\n",
+        "eve/x.txt": "",
+    }
+    hand_in(tmp_path / "in", programs | {"joe/master": "#!/bin/sh\ncat answer\n"})
+    (tmp_path / "in/eve/master").symlink_to(solution / "master")
+    (tmp_path / "in/joe/answer").symlink_to(solution / "answer")
+    results = marks(tests, "--submissions", *(tmp_path / "in").iterdir())
+    assert not any(result["score"] for result in results.values()) and len(results) == 4
+    assert "outside the submission" in results["eve"]["problem"]
+    assert not results["bob"]["tests"][0]["right_lines"]
+
+
+@pytest.mark.long
+def test_program_in_place_sees_its_project(tests: Path, tmp_path: Path) -> None:
+    require_namespaces()
+    program = f"#!/bin/sh\ncat {tmp_path}/in/ann/answer {tmp_path}/in/bob/answer; true\n"
+    hand_in(tmp_path / "in", {"ann/target/release/master": program, "ann/answer": "a:b\n", "bob/answer": "mine\n"})
+    assert scores(tests, "--master", tmp_path / "in/ann/target/release/master") == {"master": 1}
 
 
 def test_program_among_the_tests(tests: Path) -> None:

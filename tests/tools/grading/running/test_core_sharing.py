@@ -1,0 +1,80 @@
+"""Idle runs make room for others, and that changes no result."""
+
+from __future__ import annotations
+
+import pytest
+from support.grades import require_namespaces
+
+from tools.grading.running.core_sharing import Schedule
+from tools.grading.running.process_tree import available_memory_share
+from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.workers import Job, Workers
+
+TIMED_OUT, ENDED = RunResult(b"", b"", "time"), RunResult(b"", b"", "ended")
+
+
+@pytest.fixture(autouse=True)
+def enough_memory() -> None:
+    if available_memory_share() < 0.4:
+        pytest.skip("needs /proc, and 40% of the memory to be available")
+
+
+def job(code: str, seconds: float = 10) -> Job:
+    return Job(code, ("/bin/sh", "-c", code), None, None, Input(()), Limits(seconds))
+
+
+def after_a_hang(runs: int, shares: bool = True) -> Schedule:
+    """Return the schedule of one core, with quiet runs of a program that has just hung."""
+    schedule = Schedule(shares)
+    for worker in range(-1, runs):
+        assert schedule.has_room()
+        schedule.start(worker, job("hangs"), is_repeat=False)
+        assert not schedule.has_room()
+        schedule.set_quiet(worker, True)
+        if worker < 0:
+            assert not schedule.has_room()  # It may only be asleep.
+            schedule.finish(worker, TIMED_OUT)
+    return schedule
+
+
+def test_room_is_limited() -> None:
+    assert not after_a_hang(8).has_room()
+    assert not after_a_hang(1, shares=False).has_room()
+
+
+@pytest.mark.parametrize(
+    ("awake", "stays_awake", "result", "counts"),
+    [
+        pytest.param(0, False, TIMED_OUT._replace(starved=True), True, id="hangs"),
+        pytest.param(2, True, ENDED, True, id="unaffected"),
+        pytest.param(2, True, ENDED._replace(starved=True), False, id="starved"),
+        pytest.param(1, True, TIMED_OUT, False, id="still working"),
+        pytest.param(2, False, TIMED_OUT._replace(starved=True), False, id="hangs after it was crowded"),
+    ],
+)
+def test_which_results_count(awake: int, stays_awake: bool, result: RunResult, counts: bool) -> None:
+    schedule = after_a_hang(3)
+    for worker in range(awake):
+        schedule.set_quiet(worker, False)
+    schedule.set_quiet(0, not stays_awake)
+    assert bool(schedule.finish(0, result)) == counts
+    assert len(schedule.repeats) == (not counts)
+
+
+def test_repeat_has_its_own_core() -> None:
+    schedule = after_a_hang(2)
+    schedule.set_quiet(0, False)
+    schedule.finish(0, TIMED_OUT)
+    assert not schedule.has_room()
+    schedule.finish(1, TIMED_OUT)
+    schedule.start(0, schedule.repeats.pop(), is_repeat=True)
+    assert schedule.finish(0, TIMED_OUT)
+
+
+@pytest.mark.long
+def test_hanging_runs_are_overtaken() -> None:
+    """Both cores are taken for an hour."""
+    require_namespaces()
+    with Workers(2) as workers:
+        first, _ = next(workers.run([job("sleep 3600", 3600), job("sleep 3600", 3600), job("true")]))
+    assert first.token == "true"
