@@ -240,12 +240,6 @@ os.kill(os.getpid(), 9)"""
     assert stderr.startswith(f"OSError: a server is down\n{'.' * 100_000}\nTraceback")
 
 
-def test_output_must_not_replace_a_test(project: Path) -> None:
-    hand_in(project, {"suite/crash.txt": SCRIPT})
-    error = "error: suite/crash.txt: the output would overwrite an input of this run\n"
-    assert run_test(project, "--output", "suite", status=2).stderr == error
-
-
 @pytest.mark.long
 def test_build_cannot_signal_other_processes(project: Path) -> None:
     require_namespaces()

@@ -29,6 +29,9 @@ _INSTALLATION_MARKS = ("lib", "libexec", "shims", "pkg/tool")
 _PATH = re.compile(r"""(?<=["'])/[^"'\n]+|(?:(?<![\w.})/~-])|(?<=-[A-Za-z]))/[^\s:;&|<>()=,"']+""")
 """An absolute path inside a text: in quotes, on its own, or after an option such as -I."""
 
+_WILDCARD = re.compile(r"(?!(/tmp|/var/tmp|/dev/shm)/[^/]*\*)/[^/*\0]+/[^\0]*\*[^\0]*")
+"""A pattern for files, unless they are directly in the root or a temporary folder, as in `rm "$dir"/* /tmp/*`."""
+
 _CACHE = re.compile(
     r"""(?:\b(?:GOCACHE|GOMODCACHE|GOPATH|CARGO_HOME|GRADLE_USER_HOME|CCACHE_DIR)=|-Dmaven\.repo\.local=
     |--cache(?:-dir)?[=\ ])(?:["'](/[^"']+)|(/[^\s:;&|<>()"']+))""",
@@ -78,8 +81,10 @@ def paths_in(texts: Iterable[str]) -> Iterator[str]:
     """Yield the existing absolute paths that arguments or shell commands name, with their wildcards expanded."""
     for text in texts:
         for name in {text, *re.split("[:=]", text), *_PATH.findall(text)}:
-            if os.path.isabs(name) and "\0" not in name:
-                yield from [name] if os.path.exists(name) else glob(name) if "*" in name else ()
+            if os.path.isabs(name) and os.path.exists(name):
+                yield name
+            elif _WILDCARD.fullmatch(name):
+                yield from glob(name)
 
 
 def programs_in(texts: Iterable[str]) -> Iterator[str]:
@@ -88,9 +93,11 @@ def programs_in(texts: Iterable[str]) -> Iterator[str]:
     return filter(os.path.isabs, filter(None, map(shutil.which, words)))
 
 
-def paths_in_script(path: str) -> Iterator[str]:
-    """Yield the paths that a script names in its `#!` line and its code. Any other file names none."""
-    if shebang(Path(path)) is not None or path.endswith((".sh", ".py")):
+def paths_for_script(path: str) -> Iterator[str]:
+    """Yield a script's folder, and the paths in its `#!` line and its code. For any other file, yield nothing."""
+    is_packaged = path.startswith("/usr/") and not path.startswith("/usr/local/")  # It needs only the system.
+    if not is_packaged and (path.endswith((".py", ".js", ".sh")) or shebang(Path(path)) is not None):
+        yield os.path.dirname(path)
         yield from paths_in([re.sub(r"(?<!\S)#(?!!).*", "", _read(Path(path)))])
 
 

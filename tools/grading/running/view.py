@@ -132,11 +132,9 @@ class GradingPolicy:
         """Yield the installations of the teacher's programs and, for a script, its folder and the paths in it."""
         for file in files:
             yield from self._installations_of(file)
-            if file.endswith((".py", ".js", ".sh")) or software.shebang(Path(file)) is not None:
-                for path in (os.path.dirname(file), *software.paths_in_script(file)):
-                    if os.path.realpath(path) not in self._occupied:
-                        yield path
-                        yield from self._installations_of(path)
+            for path in software.paths_for_script(file):
+                if os.path.realpath(path) not in self._occupied:
+                    yield from (path, *self._installations_of(path))
 
     def _interpreter_of(self, program: Path) -> Iterator[str]:
         """Yield the interpreter in a student's `#!` line, provided that it is part of an installation."""

@@ -102,7 +102,9 @@ def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
     hidden = create(tmp_path, "exam/marks.csv", "jars/notes", "in-a-comment/data")
     wrapper = f"#!/bin/sh\n# {tmp_path}/in-a-comment\ncd {tmp_path}; ls {tmp_path}/by-script >&2; cd - >&2; ./master\n"
     hand_in(tmp_path, {"tools/wrapper": wrapper})
-    build = f'true / /tmp -cp .:{tmp_path}/exam/a.jar -I{tmp_path}/include {tmp_path}/jars/*.jar "{tmp_path}/a b"'
+    build = (
+        f'true / /* /tmp /tmp/* -cp .:{tmp_path}/exam/a.jar -I{tmp_path}/include {tmp_path}/jars/*.jar "{tmp_path}/a b"'
+    )
     hand_in(tests, {"tests.toml": f"[defaults]\nbuild = '{build}'\n"})
     check_view(tests, shown, [*hidden, tests / "one.txt"], "--master", tmp_path / "tools" / "wrapper")
 
