@@ -27,6 +27,7 @@ from tools.grading.judging.marking import mark
 from tools.grading.judging.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
 from tools.grading.judging.suite import ASSIGNMENT, read_settings, read_suite
 from tools.grading.results.scoring import CaseResult, total_points
+from tools.grading.wrong_stores import Bug, detects
 
 
 def assignment(folder: Path, *options: str) -> Sequence[Case]:
@@ -46,6 +47,12 @@ def test_every_bug_loses_points(tmp_path: Path) -> None:
     bugs = (*variants.BUGS, variants.IgnoresRepeatedValues, variants.KeepsVersionOfEqualValue)
     assert [bug for bug in bugs if score(bug, cases) == 100] == []
     assert score(variants.SingleDict, cases) < 50
+
+
+@pytest.mark.long
+def test_every_wrong_store_loses_points(tmp_path: Path) -> None:
+    cases = [case for case in assignment(tmp_path) if case.settings.check == "guarantees"]
+    assert [bug for bug in Bug if not any(detects(case, bug) for case in cases)] == []
 
 
 @pytest.mark.long

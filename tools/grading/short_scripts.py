@@ -68,7 +68,7 @@ class _ScriptWriter:
         for server in self._servers[: -1 if rng.random() < 0.2 else None]:
             self._add("joinServer", server)
         openings = [self._get, self._split, self._form_chain if len(self._servers) > 2 else self._restart]
-        rng.choice(openings)()
+        rng.choices([*openings, self._swap_writers, self._read_and_move], (1.5, 3, 4, 1.5, 0.7))[0]()
         weights = self._choose_actions()
         for action in rng.choices([*weights], [*weights.values()], k=rng.randint(2, 20)):
             if len(self._script) < _MAX_LINES:
@@ -94,6 +94,8 @@ class _ScriptWriter:
             (self._lose_new_connection, 0.2, 1.5),
             (self._read_and_move, 0.2, 1.5),
             (self._write_and_move, 0.15, 1.5),
+            (self._swap_writers, 0.05, 1.0),
+            (self._read_everywhere, 0.15, 1.5),
             (self._take_over_key, 0.25, 1.5),
             (self._overwrite, 0.2, 1.5),
             (self._put_new_keys, 0.05, 1.0),
@@ -126,6 +128,9 @@ class _ScriptWriter:
             self._connect(client, self._any(self._network.running))
         return client
 
+    def _other_client(self, client: int) -> int:
+        return self._any(set(self._clients) - {client} or set(CLIENT_IDS) - {client})
+
     def _connect(self, client: int, server: int) -> None:
         self._add("createConnection" if client in self._network.clients else "joinClient", client, server)
 
@@ -142,8 +147,7 @@ class _ScriptWriter:
         """Move a client to another server, sometimes after a stabilize that can't reach that server."""
         server = self._other_server(client)
         if self._rng.random() < 0.25:
-            for other in sorted(self._network.running - {server}):
-                self._add("breakConnection", server, other)
+            self._isolate(server)
             self._stabilize()
         self._move(client, server)
 
@@ -169,16 +173,52 @@ class _ScriptWriter:
             self._put(client)
 
     def _read_and_move(self) -> None:
-        """Have a client read another's write, and then read or overwrite it on a server that may not have it."""
-        writer, reader, key = self._client(), self._any(self._clients), self._rng.choice(self._keys)
+        """Have a client read another's writes, and then use their key on a server that may not have the last."""
+        writer, key = self._client(), self._rng.choice(self._keys)
+        reader = self._other_client(writer)
         self._move(reader, self._any(self._network.servers_of(writer)))
-        for _ in range(2):
+        self._put(writer, key)
+        if self._rng.random() < 0.5:  # The other server keeps the first write that the client reads.
+            self._stabilize()
+            self._add("get", reader, key=key)
+            self._isolate(server := self._other_server(reader))
             self._put(writer, key)
+            self._add("get", reader, key=key)
+            self._move(reader, server)
+        else:
+            self._put(writer, key)
+            self._add("get", reader, key=key)
+            self._move_elsewhere(reader)
+        for written in self._rng.choice(((), (), (key,), (key,), (b"other",) * 3)):
+            self._put(reader, written)
         self._add("get", reader, key=key)
-        self._move_elsewhere(reader)
-        if self._rng.random() < 0.5:
-            self._put(reader, key)
-        self._add("get", reader, key=key)
+
+    def _swap_writers(self) -> None:
+        """Have two clients write a key on servers that are cut off from each other, and then read it on the other.
+
+        The writes have equal clocks if nothing came before them, so only the tie-breaker orders them.
+        """
+        if len(self._network.running) < 2:
+            return
+        clients = self._clients[0], self._other_client(self._clients[0])
+        servers, key = self._rng.sample(sorted(self._network.running), 2), self._rng.choice(self._keys)
+        self._isolate(servers[0])
+        for client, server in zip(clients, servers, strict=True):
+            self._move(client, server)
+            self._put(client, key)
+        for client, server in zip(clients, reversed(servers), strict=True):
+            self._move(client, server)
+            self._add("get", client, key=key)
+
+    def _read_everywhere(self) -> None:
+        """Replicate a write, and have a client read it on up to three servers, and again on the first."""
+        client, key = self._client(), self._rng.choice(self._keys)
+        self._put(client, key)
+        self._stabilize()
+        servers = self._rng.sample(sorted(self._network.running), min(3, len(self._network.running)))
+        for server in (*servers, servers[0]):
+            self._move(client, server)
+            self._add("get", client, key=key)
 
     def _write_and_move(self) -> None:
         """Have a client overwrite its own writes on another server, after reading a key that it wrote before them."""
@@ -255,6 +295,10 @@ class _ScriptWriter:
     def _restore_link(self) -> None:
         self._add("createConnection", *self._rng.sample(self._servers, 2))
 
+    def _isolate(self, server: int) -> None:
+        for other in sorted(self._network.running - {server}):
+            self._add("breakConnection", server, other)
+
     def _split(self) -> None:
         side = self._rng.sample(self._servers, self._rng.randint(1, len(self._servers) // 2))
         for first, second in combinations(self._servers, 2):
@@ -328,7 +372,9 @@ class _PartitionWriter(_ScriptWriter):
         if rng.random() < 0.5:
             self._put()
             self._stabilize()
-        if self._has_outage:
+        if not self._has_outage:
+            rng.choice((self._swap_writers, self._read_everywhere, self._get, self._get))()
+        else:
             self._begin_outage()
         for _ in range(rng.randint(1, 3)):
             self._split()

@@ -31,6 +31,18 @@ class Bug(Enum):
     NO_READ_YOUR_WRITES = auto()
     NO_MONOTONIC_READS = auto()
     CLOCK_IGNORES_SESSION = auto()
+    SESSION_IGNORES_TIE_BREAK = auto()
+    """Servers order writes by clock and server id, but a session compares only the clocks."""
+    SESSION_CHECKS_SERVER_CLOCK = auto()
+    """A get compares the session with the server's latest write to any key."""
+    SESSION_KEEPS_FIRST_READ = auto()
+    """A session remembers only its first read of a key."""
+    ERR_DEP_RESETS_SESSION = auto()
+    """A session takes the version of every reply, even of one that it rejects."""
+    UPDATES_SENT_ONCE = auto()
+    """A server sends only what is new since the last stabilize, whoever was out of reach then."""
+    RELAY_CHANGES_TIE_BREAK = auto()
+    """A server stores a write under the id of its sender, not of the server that accepted it."""
 
 
 def detects(case: Case, bug: Bug) -> bool:
@@ -61,6 +73,7 @@ class _Store:
         self._network = self._rules.network
         self._stores: defaultdict[int, dict[bytes, _Version]] = defaultdict(dict)
         self._killed: set[int] = set()
+        self._sent: set[tuple[int, bytes]] = set()  # servers and values that a stabilize has covered
         self._written: dict[tuple[int, bytes], _Version] = {}  # by client and key
         self._read: dict[tuple[int, bytes], _Version] = {}
 
@@ -81,10 +94,7 @@ class _Store:
             case "killServer":
                 self._killed.add(command.ids[0])
             case "stabilize":
-                for _ in range(1 if self._bug is Bug.ONE_HOP else len(self._network.running)):
-                    before = {server: dict(self._store(server)) for server in self._network.running}
-                    for server, store in before.items():
-                        self._push(server, store)
+                self._stabilize()
             case "joinServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
                 pass
             case _:
@@ -102,28 +112,57 @@ class _Store:
             return set() if server in self._killed else linked - self._killed
         return self._network.running if self._bug is Bug.LINKS_IGNORED else linked
 
+    def _tie_break(self, server: int) -> int:
+        return server if self._is_eager else -server
+
+    def _stabilize(self) -> None:
+        servers = self._network.running
+        for _ in range(1 if self._bug is Bug.ONE_HOP else len(servers)):
+            before = {server: dict(self._store(server)) for server in servers}
+            for server, store in before.items():
+                self._push(server, store)
+        if self._bug is Bug.UPDATES_SENT_ONCE:
+            self._sent |= {(server, version.value) for server in servers for version in self._store(server).values()}
+
     def _put(self, client: int, key: bytes, value: bytes) -> None:
         server = self._server_of(client)
         known = [self._store(server).get(key, _MISSING)]
         if self._bug is not Bug.CLOCK_IGNORES_SESSION:
             known += [self._written.get((client, key), _MISSING), self._read.get((client, key), _MISSING)]
-        version = _Version(max(known).time + 1, server if self._is_eager else -server, value)
+        version = _Version(max(known).time + 1, self._tie_break(server), value)
         self._store(server)[key] = self._written[client, key] = version
         if self._is_eager:
             self._push(server, {key: version})
 
     def _get(self, client: int, key: bytes) -> bytes:
-        version = self._store(self._server_of(client)).get(key, _MISSING)
+        store = self._store(self._server_of(client))
+        version = store.get(key, _MISSING)
         for session, bug in ((self._written, Bug.NO_READ_YOUR_WRITES), (self._read, Bug.NO_MONOTONIC_READS)):
-            if self._bug not in (bug, Bug.NO_SESSIONS) and version < session.get((client, key), _MISSING):
+            needed = session.get((client, key), _MISSING)
+            if self._bug not in (bug, Bug.NO_SESSIONS) and self._is_behind(store, version, needed):
+                if self._bug is Bug.ERR_DEP_RESETS_SESSION:
+                    self._written[client, key] = self._read[client, key] = version
                 return ERR_DEP
-        self._read[client, key] = max(version, self._read.get((client, key), _MISSING))
+        last_read = self._read.get((client, key), _MISSING)
+        if self._bug is not Bug.SESSION_KEEPS_FIRST_READ or last_read == _MISSING:
+            self._read[client, key] = max(version, last_read)
         return version.value
+
+    def _is_behind(self, store: dict[bytes, _Version], version: _Version, needed: _Version) -> bool:
+        if self._bug is Bug.SESSION_IGNORES_TIE_BREAK:
+            return version.time < needed.time
+        if self._bug is Bug.SESSION_CHECKS_SERVER_CLOCK:
+            return max(store.values(), default=_MISSING) < needed
+        return version < needed
 
     def _push(self, server: int, updates: dict[bytes, _Version]) -> None:
         for neighbour in self._neighbours(server):
             store = self._store(neighbour)
             for key, new in updates.items():
+                if (server, new.value) in self._sent:
+                    continue
+                if self._bug is Bug.RELAY_CHANGES_TIE_BREAK:
+                    new = new._replace(tie_break=self._tie_break(server))
                 old = store.get(key, _MISSING)
                 if new.time > old.time or (new > old and self._bug is not Bug.NO_TIE_BREAK):
                     store[key] = new
