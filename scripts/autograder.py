@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from formats.output_paths import OutputError, check_outputs
+from formats.output_paths import OutputError, UsersFileError, check_outputs, open_output
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
 from scripts.stopping import deferred_signals
@@ -89,9 +89,7 @@ def _check_default_output() -> None:
     except OSError as error:
         raise OutputError(f"{_OUTPUT}: {error.strerror}") from error
     if not is_replaceable:
-        raise OutputError(
-            f"{_OUTPUT}: this is not an unchanged output of this command; move it, or name a file with -o"
-        )
+        raise UsersFileError(_OUTPUT, "name a file with -o")
 
 
 def _check_time(suite: Suite, total_seconds: float) -> list[str]:
@@ -112,8 +110,9 @@ def _check_time(suite: Suite, total_seconds: float) -> list[str]:
 
 def _write(path: Path, content: bytes) -> None:
     """Write a file. A signal waits until it is complete, unless it is a pipe or a device, which can block for ever."""
-    with nullcontext() if path.exists() and not path.is_file() else deferred_signals():
-        path.write_bytes(content)
+    can_block = path.exists() and not path.is_file()
+    with nullcontext() if can_block else deferred_signals(), open(path, "wb", opener=open_output) as file:
+        file.write(content)
 
 
 def _report(severity: str, messages: Sequence[str]) -> None:

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from pathlib import Path
 
-from formats.output_paths import check_outputs
+from formats import own_outputs
+from formats.output_paths import OutputError, check_outputs
 from formats.text import printable
-from tools.grading.bug_search.checksums import CHECKSUMS, is_replaceable, write_recorded
 from tools.grading.bug_search.search import STDIN_HINT, Finding
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -19,9 +19,6 @@ from tools.grading.results.feedback import failure_page
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
-
-_SUFFIXES = (".txt", ".out", ".stdout.log", ".stderr.log", ".html")
-"""The files of one finding."""
 
 _EXPECTED_FORM = (
     "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
@@ -96,16 +93,22 @@ def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[st
 
 def check_folder(folder: Path, inputs: Iterable[Path]) -> None:
     """Raise OutputError unless any finding can be saved without replacing one of the *inputs*."""
-    scripts = [_script_path(folder, kind) for kind in Kind]
-    files = [script.with_suffix(suffix) for script in scripts for suffix in _SUFFIXES]
-    check_outputs([folder / CHECKSUMS], scripts=files, folders=[folder], inputs=inputs)
+    try:
+        files = [file for kind in Kind for file in _files_of(_script_path(folder, kind))]
+    except OSError as error:
+        raise OutputError(f"{error.filename}: {error.strerror}") from error
+    check_outputs([folder / own_outputs.RECORD], scripts=files, folders=[folder], inputs=inputs)
+
+
+def _files_of(script: Path) -> list[Path]:
+    return [script.with_suffix(suffix) for suffix in (".txt", ".out", ".stdout.log", ".stderr.log", ".html")]
 
 
 def _script_path(folder: Path, kind: Kind) -> Path:
-    """Return the first name for this kind of finding under which saving destroys none of the user's files."""
+    """Return the first name for this kind of finding that none of the user's files has. Raises OSError."""
     stem = re.sub("[ _]", "-", kind.value.lower())
     paths = (folder / f"{stem}{f'-{number}' if number > 1 else ''}.txt" for number in count(1))
-    return next(path for path in paths if all(is_replaceable(path.with_suffix(suffix)) for suffix in _SUFFIXES))
+    return next(path for path in paths if not any(map(own_outputs.is_users_file, _files_of(path))))
 
 
 def save(finding: Finding, folder: Path) -> Path:
@@ -113,12 +116,13 @@ def save(finding: Finding, folder: Path) -> Path:
     kind, (case, run, mark) = finding.violation.kind, finding.trial
     folder.mkdir(parents=True, exist_ok=True)
     path = _script_path(folder, kind)
-    write_recorded(path, b"".join(line + b"\n" for line in (*finding.header, *case.script)))
-    if case.expected_output is None:
-        path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
-    else:
-        write_recorded(path.with_suffix(".out"), case.expected_output + b"\n")
-    write_recorded(path.with_suffix(".stdout.log"), run.stdout)
-    write_recorded(path.with_suffix(".stderr.log"), run.full_stderr)
-    write_recorded(path.with_suffix(".html"), failure_page(kind.headline, case, mark).encode())
+    with own_outputs.writing(folder, [file.name for file in _files_of(path)]):
+        path.write_bytes(b"".join(line + b"\n" for line in (*finding.header, *case.script)))
+        if case.expected_output is None:
+            path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
+        else:
+            path.with_suffix(".out").write_bytes(case.expected_output + b"\n")
+        path.with_suffix(".stdout.log").write_bytes(run.stdout)
+        path.with_suffix(".stderr.log").write_bytes(run.full_stderr)
+        path.with_suffix(".html").write_text(failure_page(kind.headline, case, mark), "utf-8")
     return path
