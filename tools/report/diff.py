@@ -109,34 +109,23 @@ def _where(line: ScriptLine) -> str:
 
 
 class _StoreReplay:
-    """Replays the changes to a run's stores in script order.
-
-    The servers execute a batch after all of its lines have started, so a put's write is attributed to the put's own
-    line. Any other change belongs to the last line that had started.
-    """
+    """Replays the changes to a run's stores in script order. A change belongs to the last line that had started."""
 
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
         self._keys = {name: key for key, name in timeline.key_names.items()}
         self._changes: dict[int, list[StoreChange]] = defaultdict(list)  # by the index of their line
-        self._changed_at: dict[tuple[str, bytes], int] = {}  # the event of each entry of `held`
         self.held: dict[tuple[str, bytes], bytes | None] = {}
-        starts = [line.event for line in timeline.lines]
-        places = {line.where: index for index, line in enumerate(timeline.lines) if line.where}
-        for change in timeline.changes:
-            index = max(0, bisect_right(starts, change.event) - 1)
-            if (put := timeline.events[change.event].operation) is not None:
-                index = places.get(timeline.operations[put].where, index)
-            self._changes[index].append(change)
+        for position, change in timeline.changes_in_script_order():
+            started = bisect_right(timeline.lines, position, key=lambda line: timeline.events[line.event].position)
+            self._changes[max(0, started - 1)].append(change)
 
     def run_line(self, index: int | None) -> Iterator[tuple[str, bytes]]:
         """Apply the changes of a line, if there is one, yielding each (server, key) that changes."""
-        for event, process, name, write in () if index is None else self._changes[index]:
+        for _, process, name, write in () if index is None else self._changes[index]:
             slot = self._timeline.processes[process], self._keys[name]
-            if event >= self._changed_at.get(slot, 0):  # gossip during a batch may precede one of its puts
-                self._changed_at[slot] = event
-                self.held[slot] = None if write is None else self._timeline.writes[write].data
-                yield slot
+            self.held[slot] = None if write is None else self._timeline.writes[write].data
+            yield slot
 
 
 def _first_store_difference(one: RunTimeline, other: RunTimeline, pairs: list[Pair]) -> tuple[int, str] | None:

@@ -28,9 +28,12 @@ class _Explainer:
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
         self._id = timeline.id_of
-        self._changes: dict[str, list[StoreChange]] = defaultdict(list)
-        for change in timeline.changes:
-            self._changes[change.key].append(change)
+        self._changes: dict[str, list[tuple[int, StoreChange]]] = defaultdict(list)
+        for position, change in timeline.changes_in_script_order():
+            self._changes[change.key].append((position, change))
+        self._reached: dict[int, set[int]] = defaultdict(set)  # by timestamp: a fail-over can store one put twice
+        for write in timeline.writes:
+            self._reached[write.timestamp].update([arrival.server for arrival in write.arrivals])
         self._servers = {
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
@@ -69,7 +72,7 @@ class _Explainer:
         if operation.write is None:
             return ["No server is known to have stored it."]
         servers = " and then ".join(self._timeline.processes[answer.server] for answer in operation.asked)
-        reached = {arrival.server for arrival in self._timeline.writes[operation.write].arrivals}
+        reached = self._reached[operation.timestamp]
         return [
             f"{capital(servers)} stored it.",
             f"In this run it reached {len(reached)} of {len(self._servers)} servers.",
@@ -131,8 +134,9 @@ class _Explainer:
         """
         holders: set[int] = set()
         restarts: dict[int, int] = {}
-        for change in self._changes[key]:
-            if change.event > event:
+        last = self._timeline.events[event].position
+        for position, change in self._changes[key]:
+            if position > last:
                 break
             if change.write is not None and self._timeline.writes[change.write].timestamp >= timestamp:
                 holders.add(change.server)

@@ -9,7 +9,7 @@ from control.explain import format_key, format_value, in_line
 from formats.commands import Command
 from formats.text import capital, listed, shown
 from tools.report.siblings import describe_conflict, list_some, list_values
-from tools.report.timeline import FAILURES, Arrival, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
+from tools.report.timeline import FAILURES, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 
 
 def narrate(timeline: RunTimeline) -> None:
@@ -60,7 +60,7 @@ class _Narrator:
         if keys := [conflict.key for conflict in event.conflicts if conflict.is_open]:
             yield f"It keeps concurrent writes to {list_some(keys)} as siblings."
         if keys := [conflict.key for conflict in event.conflicts if conflict.is_resolved]:
-            yield f"This resolves the conflict{'s' * (len(keys) > 1)} on {list_some(keys)}."
+            yield f"This resolves the conflict{'s' * (len(keys) > 1)} on {list_some(keys)} at this server."
 
     def _describe_partitions(self, number: int) -> Iterator[str]:
         """Describe the partitions, if this event changed them."""
@@ -147,10 +147,11 @@ class _Narrator:
             case "value":
                 return f"{client} reads {operation.key} = {operation.value}."
             case "ERR_KEY":
-                return f"{client} gets ERR_KEY: there is no value for {operation.key}."
+                server = self._name(operation.asked[-1].server) if operation.asked else "its server"
+                return f"{client} gets ERR_KEY: {server} has no value for {operation.key}."
             case "ERR_DEP":
                 seen = self._seen(operation)
-                return f"{client} gets ERR_DEP: {seen}, and none of its servers has that write or a later one."
+                return f"{client} gets ERR_DEP: {seen}, and no server that answered has that write or a later one."
         if operation.outcome == "unusable":
             return f"{client} gets no answer. {operation.why[-1]}"
         what = f"{self._capital(event.process)}'s {operation.name}"
@@ -200,8 +201,9 @@ class _Narrator:
         held = self._timeline.writes[asked.held].value if asked.held is not None else None
         match asked.answer:
             case "stored":
-                instead = "" if held is None or asked.losers else f", replacing {held}"  # else, a conflict says it
-                return f"stores {operation.key} = {operation.value}{instead}"
+                (write,) = self._timeline.events[asked.event].writes
+                effect = "" if asked.losers else self._effect(write, asked.event)  # else, a conflict says it
+                return f"stores {operation.key} = {operation.value}{effect}"
             case "ERR_KEY":
                 return f"has no value for {operation.key}, so it answers ERR_KEY"
             case "ERR_DEP":
@@ -228,16 +230,21 @@ class _Narrator:
         arrival = next((one for one in arrivals if one.event == number), None)
         origin = f" from {self._name(arrival.source)}" if arrival and arrival.source is not None else ""
         named = list_some([self._pair(write) for write in event.writes])
-        remark = self._effect(event.writes[0], arrival) if arrival and len(event.writes) == 1 else ""
+        remark = self._effect(event.writes[0], number) if len(event.writes) == 1 else ""
         return f"{self._capital(event.process)} receives {named}{origin}{'' if event.conflicts else remark}."
 
-    def _effect(self, number: int, arrival: Arrival) -> str:
-        """Finish a sentence with what a write did at a server, given that it changed no siblings."""
+    def _effect(self, number: int, event: int) -> str:
+        """Finish a sentence with what a write did when it reached a server, given that it changed no siblings."""
         write = self._timeline.writes[number]
+        arrival = next(one for one in write.arrivals if one.event == event)
         held = self._timeline.writes[arrival.held] if arrival.held is not None else None
         if held is None:
             return ""
         is_repeated = any(one.server == arrival.server and one.event < arrival.event for one in write.arrivals)
         if held.timestamp == write.timestamp or (is_repeated and not arrival.won):
             return ", which it already has"
-        return f", replacing {held.value}" if arrival.won else ", but already has a later write"
+        if not arrival.won:
+            return ", but already has a later write"
+        if held.clock <= write.clock:
+            return f", replacing {held.value}"
+        return f", which is concurrent with {held.value} and wins by its timestamp"

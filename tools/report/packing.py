@@ -33,6 +33,7 @@ COLUMNS = {
     "events": {
         "process": "numbers",
         "time": "times",
+        "position": "numbers",
         "kind": "names",
         "clock": "lists",
         "text": "texts",
@@ -151,7 +152,7 @@ def _json(timeline: RunTimeline, extra: dict[str, Any]) -> Iterator[str]:
         "length": timeline.length,
         "processes": timeline.processes,
         "replicas": list(timeline.replicas.values()),
-        "changes": timeline.changes,
+        "changes": [change for _, change in timeline.changes_in_script_order()],
         "partitions": timeline.partitions,
         "colours": timeline.colours,
         "staleness": timeline.staleness,

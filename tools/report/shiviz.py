@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 
 from rpc.tracing import TraceEvent, with_vector_clocks
+from tools.report.paths import hide_paths
 
 SHIVIZ_PARSER = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"
 """The regular expression with which ShiViz parses the log."""
@@ -23,7 +24,7 @@ def shiviz(traces: Mapping[str, Iterable[TraceEvent]]) -> Iterator[str]:
     yield SHIVIZ_PARSER
     yield ""
     clocks: dict[str, dict[str, int]] = {process: {} for process in traces}
-    for process, event, new in with_vector_clocks(traces):
+    for process, event, new in with_vector_clocks(hide_paths(traces)):
         clocks[process] |= {other.replace(" ", "-"): number for other, number in new.items()}
         yield f"{process.replace(' ', '-')} {json.dumps(clocks[process])}"
         yield _event_line(event)

@@ -90,7 +90,7 @@ def describe_conflict(timeline: RunTimeline, conflict: Conflict) -> str:
     key, replaced = conflict.key, list_values(timeline, conflict.replaced)
     winner = list_values(timeline, conflict.siblings[:1])
     if conflict.is_resolved:
-        return f"This resolves the conflict on {key}: {winner} happened after {replaced}, and is the only value left."
+        return f"This resolves the conflict on {key} at this server: {winner} happened after {replaced}."
     if not conflict.is_open:
         return f"It no longer has {replaced} as siblings of {key}."
     sentence = (

@@ -80,6 +80,8 @@ class TimelineEvent:
     """The name of the event, as in rpc/tracing.py."""
     clock: tuple[int, ...]
     """The entries of the process's tracing clock that changed, flattened: process, count, process, count, …"""
+    position: int = 0
+    """The index of the event in the order of the script, which differs from that in time only within a batch."""
     text: str = ""
     """The label in a diagram. Code reads the other fields, never this one."""
     where: str = ""
@@ -251,7 +253,7 @@ class TimelineOperation:
     line: int
     timestamp: int
     began: float
-    command: int | None
+    command: int
     ended: float = 0.0
     event: int | None = None
     """The event in which the client received the outcome, or None if it never did."""
@@ -382,6 +384,10 @@ class RunTimeline:
     def id_of(self, process: int) -> int:
         """Convert the index of a server or client to the id that the script uses."""
         return int(self.processes[process].partition(" ")[2])
+
+    def changes_in_script_order(self) -> list[tuple[int, StoreChange]]:
+        """Return the changes to the stores in the order of the script, each after the position of its event."""
+        return sorted(((self.events[change.event].position, change) for change in self.changes), key=itemgetter(0))
 
     def concurrent_with(self, write: TimelineWrite) -> list[TimelineWrite]:
         """Return every write that is concurrent with *write*, oldest first, whether or not they ever met."""

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
+from rpc.tracing import read_run
+from tools.dev.driver import ROOT
+from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 
 
@@ -21,12 +26,27 @@ def test_marked_events_are_narrated(sessions: RunTimeline) -> None:
         "Line 210 connects client 10 and server 1.",
         "Server 1 answers that password is swordfish. Client 10 has seen a later write, so it will reject this answer.",
         "Client 10 rejects the answer of server 1, and gets ERR_DEP: it wrote password = mellon in line 208, "
-        "and none of its servers has that write or a later one.",
+        "and no server that answered has that write or a later one.",
         "Server 1 answers that password is swordfish.",
         "Server 1 has no value for shoesize, so it answers ERR_KEY.",
+        "Client 10 gets ERR_KEY: server 1 has no value for shoesize.",
     ):
         assert sentences.count(sentence) == 1, sentence
     (split,) = [sentence for sentence in sentences if "partitions" in sentence]
     assert split.endswith("The servers are now in 2 partitions: server 0; server 1.")
     calls = ("call", "called", "answer", "answered", "issued", "run")
     assert all(bool(event.narration) == (event.kind not in calls) for event in sessions.events)
+
+
+@pytest.mark.parametrize("release", ["4b365c3", "914c0bb"])
+def test_only_the_clocks_say_replaced(release: str) -> None:
+    """These releases dropped the loser of two concurrent writes, which the winner has not replaced."""
+    timeline = build_timeline(read_run(ROOT / "tests" / "promises" / "stored" / release / "trace"))
+    concurrent = [
+        timeline.events[arrival.event].narration
+        for write in timeline.writes
+        for arrival in write.arrivals
+        if arrival.won and arrival.held is not None and write.is_concurrent_with(timeline.writes[arrival.held])
+    ]
+    assert concurrent
+    assert not [sentence for sentence in concurrent if "replacing" in sentence]

@@ -70,8 +70,8 @@ def test_narration(carts: RunTimeline) -> None:
         "Server 0 receives cart = egg from server 1. There is a conflict on cart: egg and jam are concurrent, so the "
         "server keeps them as siblings. A get returns egg, which has the latest timestamp.",
         "Server 0 answers that cart is egg, which wins over its sibling jam.",
-        "Server 0 stores cart = jam+egg. This resolves the conflict on cart: jam+egg happened after egg and jam, and "
-        "is the only value left.",
+        "Server 0 stores cart = jam+egg. This resolves the conflict on cart at this server: jam+egg happened after "
+        "egg and jam.",
     ]
 
 
