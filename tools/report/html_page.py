@@ -26,7 +26,7 @@ ENTRY_MODULE = "main"
 STYLES = ("base.css", "layout.css", "toolbar.css", "panels.css", "print.css")
 """The style sheets for everything but the diagram, in cascade order."""
 
-IMPORT = re.compile(r'^import [^;]* from "\./(\w+)\.js";\n', re.MULTILINE)
+IMPORT = re.compile(r'^import [^;]* from "\./([\w-]+)\.js";\n', re.MULTILINE)
 EXPORT = re.compile(r"^export (?=(?:async )?(?:function\*?|class|const) (\w+))", re.MULTILINE)
 
 

@@ -108,7 +108,9 @@ export function drawMissing(diagram, layer) {
   const get = run.operations[run.events[selected]?.operation];
   const isWanted = get?.outcome === "ERR_DEP" && get.seen !== null && run.isResultRevealed(get.event ?? selected);
   const paths = (isWanted ? get.asked : []).flatMap(({ server, event, verdict }) => {
-    const holders = run.writes[get.seen].arrivals.filter((one) => one.event < event && one.server !== server);
+    const holders = run.writes[get.seen].arrivals.filter(
+      (one) => run.isUpTo(one.event, event) && one.server !== server,
+    );
     const candidates = holders.filter((one) => layout.x.has(one.server));
     if (verdict !== "ERR_DEP" || !candidates.length || !layout.x.has(server)) return [];
     const running = run.runningAt(event);

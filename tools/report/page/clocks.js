@@ -85,7 +85,7 @@ export function stepSection(run, { process, kind, before, received, after }) {
 /** Returns the table of every server's and client's clock after an event. */
 export function allClocks(run, number) {
   const clocks = new Map(
-    run.steps.filter(({ event }) => event <= number).map(({ process, after }) => [process, after]),
+    run.steps.filter(({ event }) => run.isUpTo(event, number)).map(({ process, after }) => [process, after]),
   );
   const rows = d3.sort(clocks, ([process]) => process).map(([one, clock]) => ({ label: run.processes[one], clock }));
   const listed = abridged(rows, MAX_PROCESSES, { mark: paragraph });

@@ -2,10 +2,12 @@
 
 import { byId, count, element } from "./elements.js";
 import { listenToPrinter } from "./export.js";
+import { keepInUrl } from "./permalink.js";
 import { Script } from "./script.js";
-import { choices, closeMenus, listenToZoom } from "./toolbar.js";
+import { closeMenus, listenToDisplay } from "./toolbar.js";
 import { showTip } from "./tooltip.js";
 import { listenToKeys, View } from "./view.js";
+import { displayFields, selectionField } from "./view-state.js";
 
 const NAMES = ["A", "B"];
 
@@ -53,12 +55,16 @@ function compare(runs) {
   const script = new PairedScript({ lines }, byId("lines"), (line) => go(line));
   script.mark(differences.differing);
   let syncing = false;
-  function go(line) {
+  /** Runs a function that selects in one view, without the other following. */
+  function alone(select) {
     syncing = true;
-    line.pair.forEach((side, index) => {
-      if (side) views[index].select(runs[index].eventOf(side));
-    });
+    select();
     syncing = false;
+  }
+  function go(line) {
+    line.pair.forEach((side, index) => {
+      if (side) alone(() => views[index].select(runs[index].eventOf(side)));
+    });
     script.show(line);
   }
   views.forEach((view, side) => {
@@ -69,10 +75,7 @@ function compare(runs) {
       const line = lines.find(({ pair }) => pair[side] === own) ?? null;
       script.show(line);
       const there = line?.pair[1 - side];
-      if (!there) return;
-      syncing = true;
-      views[1 - side].select(runs[1 - side].eventOf(there));
-      syncing = false;
+      if (there) alone(() => views[1 - side].select(runs[1 - side].eventOf(there)));
     };
   });
   showDifferences(byId("verdict"), differences, lines, go);
@@ -80,9 +83,15 @@ function compare(runs) {
   byId("summary").textContent =
     `${count(lines.length, "line")}; ${differing}${differences.unaligned ? " by position" : ""}`;
   const begin = d3.min([differences.first, differences.stores].filter(Boolean), ([position]) => position);
+  const [inA, inB] = views.map(selectionField).map(({ get, set }) => ({ get, set: (at) => alone(() => set(at)) }));
+  const line = {
+    get: () => String(script.current?.number ?? "none"),
+    set: (at) => script.show(lines[Number(at)] ?? null),
+  };
   return {
     views,
     script,
+    selection: { at: inA, "at-b": inB, line },
     open: () => (begin === undefined ? views[0].selectMark(runs[0].opening ?? undefined) : go(lines[begin])),
   };
 }
@@ -108,18 +117,12 @@ function showDifferences(container, { first, stores, unaligned }, lines, go) {
 
 export function showComparison(runs) {
   document.body.classList.add("two");
-  const { views, script, open } = compare(runs);
-  const diagrams = views.map(({ diagram }) => diagram);
-  choices(byId("axis"), "order", "axis", (axis) => {
-    for (const diagram of diagrams) diagram.showAxis(axis);
-  });
-  choices(byId("views"), "diagram", "view", (which) => {
-    for (const diagram of diagrams) diagram.showView(which);
-  });
-  listenToZoom(views);
+  const { views, script, selection, open } = compare(runs);
+  listenToDisplay(views);
   listenToKeys(views[0], closeMenus);
   listenToPrinter(views, script, runs.map(titleOf));
-  for (const diagram of diagrams) diagram.layOut();
+  for (const { diagram } of views) diagram.layOut();
   open();
+  keepInUrl({ ...displayFields(views), ...selection });
   Object.assign(globalThis, { runs, views, script });
 }

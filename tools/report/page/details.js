@@ -3,6 +3,7 @@
 import { allClocks, clockSection, stepSection } from "./clocks.js";
 import { count, duration, element, joined, listItem, shorten } from "./elements.js";
 import { abridged } from "./omissions.js";
+import { saveViewState } from "./permalink.js";
 import { siblingSections } from "./siblings.js";
 import { describeMessage } from "./tooltip.js";
 
@@ -16,6 +17,8 @@ export class Details {
     this.container = container;
     this.select = select;
     this.pinned = []; // elements that stay at the top
+    this.areClocksOpen = false;
+    this.isRawOpen = false;
   }
 
   /** Returns a link to an event. */
@@ -100,8 +103,7 @@ export class Details {
   /** Returns links to the other events of an operation. */
   related(operation, here) {
     const { run } = this;
-    const related = [];
-    if (operation.command !== null) related.push([operation.command, "the command"]);
+    const related = [[operation.command, "the command"]];
     for (const { event, server } of operation.asked) related.push([event, `at ${run.processes[server]}`]);
     if (operation.event !== null) related.push([operation.event, "the answer"]);
     const seen = operation.seen_by === null ? null : run.operations[operation.seen_by].event;
@@ -160,6 +162,7 @@ export class Details {
     const section = element("details", { class: "all-clocks vectors", open: this.areClocksOpen }, summary);
     const fill = () => {
       this.areClocksOpen = section.open;
+      saveViewState();
       if (section.open && section.childElementCount === 1) section.append(...allClocks(this.run, number));
     };
     section.addEventListener("toggle", fill);
@@ -196,6 +199,7 @@ export class Details {
         open: this.isRawOpen,
         ontoggle: ({ target }) => {
           this.isRawOpen = target.open;
+          saveViewState();
         },
       },
       element("summary", {}, "details: times, messages, tracing clock"),

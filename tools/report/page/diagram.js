@@ -349,7 +349,7 @@ export class Diagram {
     let last = -Infinity;
     for (let number = from; number < to; number++) {
       const y = layout.y[number];
-      if (y - last < TIME_LABEL_GAP || y < top + LINE || y > bottom - LINE || number > run.limit) continue;
+      if (y - last < TIME_LABEL_GAP || y < top + LINE || y > bottom - LINE || !run.isRevealed(number)) continue;
       last = y;
       times.push(number);
     }

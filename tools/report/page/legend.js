@@ -1,7 +1,7 @@
 // The legend of the diagram.
 
 import { shapeOf } from "./diagram.js";
-import { element } from "./elements.js";
+import { byId, element } from "./elements.js";
 
 const MARKS = [
   ["command", "a command of the script"],
@@ -13,7 +13,7 @@ const MARKS = [
   ["missing", "ERR_KEY: no value"],
   ["learnt", "a server receives writes from another, and merges its clock"],
   ["conflict", "a conflict: a server keeps concurrent writes as siblings"],
-  ["resolved", "a write replaces all siblings, which resolves the conflict"],
+  ["resolved", "a write replaces all siblings at a server, which resolves its conflict"],
   ["started", "a server starts, or is revived"],
   ["killed", "a server is dead"],
   ["other", "a link is made or cut, a batch is discarded, or stabilize is done"],
@@ -34,8 +34,18 @@ const BOXES = [
   ["sum", "many events, with the width showing how many; click to zoom in"],
 ];
 
-/** Returns the legend. */
-export function legend() {
+/** Shows the legend below a *panel* at the side, where it takes nothing from the diagram. A phone has it at the end. */
+export function showLegend(panel) {
+  const box = byId("legend");
+  const footer = box.parentElement;
+  const isNarrow = matchMedia("(max-width: 900px)"); // as in layout.css
+  const place = () => (isNarrow.matches ? footer.append(box) : panel.after(box));
+  isNarrow.addEventListener("change", place);
+  place();
+  box.append(legend());
+}
+
+function legend() {
   const drawn = (make, text) => {
     const svg = d3
       .create("svg")

@@ -1,48 +1,66 @@
-// Keeps the selected event and the view settings in the URL fragment.
+// Keeps the page's view state in the URL fragment, so that a reload or a link restores it. view-state.js lists its fields.
 
-/** Parses the fragment of a URL into {at, view, axis, zoom, key}. Missing or invalid fields are undefined. */
-export function readPermalink(url) {
-  const params = new URLSearchParams(new URL(url).hash.slice(1));
-  const number = (name) => (/^\d+(\.\d+)?$/.test(params.get(name) ?? "") ? Number(params.get(name)) : undefined);
-  return {
-    at: number("at"),
-    zoom: number("zoom"),
-    view: ["diagram", "bars"].find((view) => view === params.get("view")),
-    axis: ["order", "time"].find((axis) => axis === params.get("axis")),
-    key: params.get("key") ?? undefined,
-  };
+// Browsers reject frequent URL changes, as when a key is held down. But a change that waits is lost in a reload.
+const BURST = 30; // changes that may follow each other at once
+const INTERVAL = 500; // milliseconds between the ones after them
+
+let fields = [];
+let isScheduled = false;
+let nextChange = -Infinity; // the earliest time for the next change of the URL
+
+/**
+ * Declares the view state, restores it from the URL, and follows the links that are opened later.
+ *
+ * Each field has a string as its value, and the methods *get* and *set*, which must tolerate any string. *usual* returns
+ * the value that the URL omits, by default the current one. A field that has another value already was changed while the
+ * page loaded, and keeps it. If a field *refuses* a later link, that link is ignored.
+ */
+export function keepInUrl(named) {
+  fields = Object.entries(named).map(([name, field]) => {
+    const current = field.get();
+    return { name, usual: () => current, ...field };
+  });
+  const link = linkOf(location.href);
+  if (new URLSearchParams(location.search).has("quiz")) {
+    link.set("quiz", "1");
+    link.delete("at");
+  }
+  restore(link, fields.filter(isUsual));
+  addEventListener("hashchange", ({ newURL }) => {
+    const opened = linkOf(newURL);
+    restore(opened, fields.some(({ refuses }) => refuses?.(opened)) ? [] : fields);
+  });
 }
 
-const THROTTLE = 500; // milliseconds; browsers reject more frequent URL changes, as when a key is held down
+const linkOf = (url) => new URLSearchParams(new URL(url).hash.slice(1));
 
-let isScheduled = false;
+const isUsual = ({ get, usual }) => get() === usual();
 
-/** Schedules an update of the URL fragment. */
-export function writePermalink(diagram) {
+/** Sets some fields, in their order, as a link has them. */
+function restore(link, chosen) {
+  for (const { name, get, set, usual } of chosen) {
+    const value = link.get(name) ?? usual();
+    if (value !== get()) set(value);
+  }
+  saveViewState();
+}
+
+/** Updates the URL, once the running handler is done. Call this whenever a field may have changed. */
+export async function saveViewState() {
   if (isScheduled) return;
   isScheduled = true;
-  setTimeout(() => {
-    isScheduled = false;
-    const hash = hashOf(diagram);
-    if (hash !== location.hash) setAddress(hash);
-  }, THROTTLE);
-}
-
-/** Replaces the URL if the browser allows it. */
-export function setAddress(address) {
+  const wait = nextChange - performance.now();
+  await (wait > 0 && new Promise((resolve) => setTimeout(resolve, wait)));
+  isScheduled = false;
+  const url = new URL(location.href);
+  const changed = fields.filter((field) => !isUsual(field));
+  url.hash = new URLSearchParams(changed.map(({ name, get }) => [name, get()]));
+  if (url.searchParams.has("quiz")) url.searchParams.delete("quiz"); // it only starts the quiz
+  if (url.href === location.href) return;
+  nextChange = Math.max(nextChange, performance.now() - BURST * INTERVAL) + INTERVAL;
   try {
-    history.replaceState(null, "", address);
+    history.replaceState(null, "", url);
   } catch {
-    // The URL keeps pointing to the previous selection, which is harmless.
+    // The URL keeps the previous state, and the page works anyway.
   }
-}
-
-function hashOf({ selected, layout }) {
-  const params = new URLSearchParams();
-  if (selected !== null) params.set("at", selected);
-  if (layout.view !== "diagram") params.set("view", layout.view);
-  if (layout.axis !== "order") params.set("axis", layout.axis);
-  if (Math.abs(layout.zoom - 1) > 1e-3) params.set("zoom", layout.zoom.toPrecision(4));
-  if (layout.key) params.set("key", layout.key);
-  return `#${params}`;
 }

@@ -1,16 +1,16 @@
 // The "predict first" quiz: hides the output of each get until the reader has predicted it, and keeps the score.
 
-import { byId, count, element, joined, paragraph, shorten } from "./elements.js";
+import { count, element, joined, paragraph, shorten } from "./elements.js";
 import { moveFocus } from "./focus.js";
-import { setAddress } from "./permalink.js";
+import { spoilersOf } from "./spoilers.js";
 
 const MAX_QUESTIONS = 10;
 const MAX_VALUES = 5; // the latest values are offered, besides those that the servers hold
 const MAX_LENGTH = 60; // characters of such a value, if they tell it from the others
 
 /** Returns whether an operation is a get that printed an answer. */
-export function isQuestion({ name, outcome, event, command }) {
-  return name === "get" && event !== null && command !== null && ["value", "ERR_KEY", "ERR_DEP"].includes(outcome);
+export function isQuestion({ name, outcome, event }) {
+  return name === "get" && event !== null && ["value", "ERR_KEY", "ERR_DEP"].includes(outcome);
 }
 
 /** Returns the operation indexes of the first gets whose answer is not obvious. */
@@ -51,13 +51,11 @@ function valuesOf(run, number) {
   return distinct(isMissing ? [...written, read] : written);
 }
 
-/** Returns a choice for each value of a get's key that a server holds, or will after the earlier puts of its batch. */
+/** Returns a choice for each value of a get's key that a server holds before it. */
 function heldBefore(run, number) {
   const { key, command } = run.operations[number];
-  const puts = run.operations.slice(0, number).filter((one) => one.is_write && one.key === key);
-  const batched = new Map(puts.filter(({ event }) => event > command).map((put) => [put.asked[0]?.server, put.write]));
   const held = [...run.storesAt(command).values()].map((store) => store.get(key));
-  return [...held, ...batched.values()].flatMap((write) => (run.writes[write] ? choiceOf(run, run.writes[write]) : []));
+  return held.flatMap((write) => (run.writes[write] ? choiceOf(run, run.writes[write]) : []));
 }
 
 /** Returns the {choices} that a question offers, each with a *name* and a shorter *label*, and how many are {omitted}. */
@@ -83,34 +81,98 @@ export function answerOf({ outcome, value }) {
   return outcome === "value" ? value : outcome;
 }
 
-class Quiz {
-  /** *page*: {showUpTo(operation, answered), finish(score), link(event, text), showOpening()}. */
-  constructor(run, container, page) {
-    Object.assign(this, { run, container, page });
-    this.questions = questionsOf(run);
-    this.asked = 0;
-    this.missed = []; // operations
+/** Returns the question about an operation: its {get, choices, omitted}, and the choice that is the {answer}. */
+function questionAbout(run, number) {
+  const get = run.operations[number];
+  const { choices, omitted } = choicesOf(run, number);
+  const printed = printedBy(run, get);
+  return { get, choices, omitted, answer: choices.find(({ id }) => id === printed.id) };
+}
+
+export class Quiz {
+  constructor(run, view, script, details) {
+    Object.assign(this, { run, view, script, details });
+    this.position = 0; // the number of the current question, or 0 while the quiz isn't running
+    this.picks = []; // for each answered question, the index of the reader's choice
+    this.prepared = null;
+  }
+
+  /** The questions, each with the comments that tell its answer as {spoilers}. Most readers never need them. */
+  get questions() {
+    this.prepared ??= questionsOf(this.run).map((number, index, numbers) => {
+      const question = questionAbout(this.run, number);
+      const { get, choices, answer } = question;
+      const others = choices.filter((choice) => choice !== answer).map(({ value }) => value);
+      const previous = this.run.operations[numbers[index - 1]];
+      return { ...question, spoilers: spoilersOf(this.run, { get, answer: answer.value, others, previous }) };
+    });
+    return this.prepared;
+  }
+
+  get isRunning() {
+    return this.position > 0;
+  }
+
+  /** The gets that the reader has predicted wrongly. */
+  get missed() {
+    const answered = this.picks.map((pick, index) => ({ pick, ...this.questions[index] }));
+    return answered.filter(({ pick, choices, answer }) => choices[pick] !== answer).map(({ get }) => get);
   }
 
   get correct() {
-    return this.asked - this.missed.length;
+    return this.picks.length - this.missed.length;
   }
 
-  /** Asks the next question. */
-  ask() {
-    const number = this.questions[this.asked];
-    this.position = this.asked + 1;
-    const { key, client, where } = this.run.operations[number];
-    this.page.showUpTo(number, false);
-    const { choices, omitted } = choicesOf(this.run, number);
-    const buttons = choices.map((choice) =>
-      element("button", { onclick: () => this.check(choice, choices) }, choice.label),
+  /** Returns the field for the URL: the position and the picks, as in "3-0-2". An impossible one starts the quiz. */
+  field() {
+    const set = (text) => {
+      const [position, ...picks] = text.split("-").map(Number);
+      const isPossible =
+        picks.every((pick, index) => this.questions[index]?.choices[pick]) &&
+        (position === 0 || (this.questions[position - 1] && [position - 1, position].includes(picks.length)));
+      if (isPossible) this.go(position, picks);
+      else if (this.questions.length) this.start();
+    };
+    const refuses = (link) => this.isRunning && !link.has("quiz"); // it could reveal an answer
+    return { get: () => [this.position, ...this.picks].join("-"), set, refuses };
+  }
+
+  start() {
+    this.go(1, []);
+  }
+
+  /** Brings the whole run back. The score so far stays above the explanations. */
+  leave() {
+    this.go(0, this.picks);
+  }
+
+  /** Changes the state, and shows it. */
+  go(position, picks) {
+    Object.assign(this, { position, picks });
+    const { run, view } = this;
+    const question = this.isRunning ? this.questions[position - 1] : null;
+    const isAnswered = picks.length === position;
+    document.body.classList.toggle("quiz", this.isRunning);
+    run.limit = question ? question.get[isAnswered ? "event" : "command"] : Infinity;
+    view.pause();
+    view.diagram.layOut();
+    const spoilers = question ? this.questions.slice(picks.length).flatMap((open) => open.spoilers) : [];
+    this.script.hide(({ event }) => !run.isResultRevealed(event), spoilers);
+    if (!question) return this.showScore();
+    view.select(run.limit);
+    if (isAnswered) this.showAnswer(question);
+    else this.showQuestion(question);
+  }
+
+  showQuestion({ get, choices, omitted }) {
+    const { key, client, where } = get;
+    const buttons = choices.map(({ label }, pick) =>
+      element("button", { onclick: () => this.go(this.position, [...this.picks, pick]) }, label),
     );
     this.show(
+      this.position,
       element("p", { class: "big" }, `What will get ${key} print?`),
-      element(
-        "p",
-        {},
+      paragraph(
         `${this.run.processes[client]} asks${where ? `, in ${where}` : ""}. The stores and the diagram show the run up to that point.`,
       ),
       element("div", { class: "choices", role: "group", "aria-label": "your prediction" }, buttons),
@@ -119,94 +181,66 @@ class Quiz {
     );
   }
 
-  check(choice, choices) {
-    const operation = this.run.operations[this.questions[this.asked]];
-    const printed = printedBy(this.run, operation);
-    const answer = choices.find(({ id }) => id === printed.id);
+  showAnswer({ get, choices, answer }) {
+    const choice = choices[this.picks.at(-1)];
     const isCorrect = choice === answer;
-    if (!isCorrect) this.missed.push(operation);
-    this.page.showUpTo(this.questions[this.asked], true);
-    this.asked++;
-    const hasMore = this.asked < this.questions.length;
-    const next = hasMore
-      ? element("button", { onclick: () => this.ask() }, "next question")
-      : element("button", { onclick: () => this.end() }, "your score");
+    const next =
+      this.position < this.questions.length
+        ? element("button", { onclick: () => this.go(this.position + 1, this.picks) }, "next question")
+        : element("button", { onclick: () => this.leave() }, "your score");
     this.show(
+      this.position,
       element(
         "p",
         { class: isCorrect ? "big correct" : "big wrong" },
         isCorrect ? `Correct: ${answer.name}` : `No: it printed ${answer.name}`,
       ),
-      isCorrect ? null : element("p", {}, `You predicted ${choice.name}.`),
+      isCorrect ? null : paragraph(`You predicted ${choice.name}.`),
       element(
         "div",
-        { class: operation.outcome === "ERR_DEP" ? "why dependency" : "why" },
-        operation.why.map((sentence) => element("p", {}, sentence)),
+        { class: get.outcome === "ERR_DEP" ? "why dependency" : "why" },
+        get.why.map((sentence) => paragraph(sentence)),
       ),
-      element("p", {}, next),
+      paragraph(next),
     );
     moveFocus(next);
   }
 
-  end() {
-    const score = `You got ${this.correct} of ${this.questions.length} correct.`;
-    const link = (get) => this.page.link(get.event, this.run.placeOf(get) || `get ${get.key}`);
+  showScore() {
+    const { run, view, details, picks } = this;
+    const isComplete = picks.length > 0 && picks.length === this.questions.length;
+    const score = `You got ${this.correct} of ${picks.length} correct${isComplete ? "" : " before you left the quiz"}.`;
+    const link = (get) => details.link(get.event, run.placeOf(get) || `get ${get.key}`);
     const missed = () => (this.missed.length ? [" Missed: ", joined(this.missed.map(link), ", "), "."] : []);
-    this.page.finish(element("p", { id: "score" }, score, missed()));
-    const again = element("button", { onclick: this.page.showOpening }, "show the whole run");
-    const later = this.run.operations.slice(this.questions.at(-1) + 1).filter(isQuestion).length;
+    details.pinned = picks.length ? [element("p", { id: "score" }, score, missed())] : [];
+    view.select(isComplete ? this.questions.at(-1).get.event : view.moment, { near: false });
+    if (!isComplete) return;
+    const again = element("button", { onclick: () => view.select(run.opening ?? 0) }, "show the whole run");
+    const later = run.operations.slice(run.operations.indexOf(this.questions.at(-1).get) + 1).filter(isQuestion).length;
     this.show(
+      picks.length,
       element("p", { class: "big" }, score),
-      element(
-        "p",
-        {},
-        this.correct === this.questions.length
-          ? "A perfect score."
-          : "Select the lines that you missed to see their explanations again.",
+      paragraph(
+        this.missed.length ? "Select the lines that you missed to see their explanations again." : "A perfect score.",
         missed(),
       ),
-      this.questions.length === MAX_QUESTIONS &&
-        later &&
-        paragraph(`The quiz leaves out ${count(later, "later get")}.`),
-      element("p", {}, again),
+      picks.length === MAX_QUESTIONS && later && paragraph(`The quiz leaves out ${count(later, "later get")}.`),
+      paragraph(again),
     );
     moveFocus(again);
   }
 
-  show(...parts) {
-    const position = `Question ${this.position} of ${this.questions.length} · ${this.correct} correct so far`;
-    this.container.replaceChildren(
+  show(position, ...parts) {
+    const { container } = this.details;
+    container.replaceChildren(
       element("h2", {}, "Predict first"),
-      element("p", { class: "place" }, position),
+      element(
+        "p",
+        { class: "place" },
+        `Question ${position} of ${this.questions.length} · ${this.correct} correct so far`,
+      ),
       ...parts.filter(Boolean),
     );
-    this.container.scrollTop = 0;
+    container.scrollTop = 0;
   }
-}
-
-export const isQuiz = () => document.body.classList.contains("quiz");
-
-/** Hides the answers, and asks the first question. After the last, the score stays above the explanations. */
-export function startQuiz(run, view, script, details) {
-  document.body.classList.add("quiz");
-  const reveal = (limit, hiddenFrom) => {
-    view.pause();
-    run.reveal(limit, hiddenFrom);
-    view.diagram.layOut();
-    script.hide(({ event }) => !run.isResultRevealed(event));
-  };
-  const showUpTo = (number, answered) => {
-    const { command, event } = run.operations[number];
-    reveal(answered ? event : command, answered ? number + 1 : number);
-    view.select(run.limit);
-  };
-  const finish = (score) => {
-    document.body.classList.remove("quiz");
-    setAddress(location.pathname + location.hash);
-    reveal();
-    view.setCurrent(view.moment);
-    details.pinned = [score];
-  };
-  const showOpening = () => view.select(run.opening ?? 0);
-  new Quiz(run, byId("details"), { showUpTo, finish, showOpening, link: details.link.bind(details) }).ask();
 }

@@ -22,6 +22,7 @@ export class Script {
     this.current = null;
     this.marked = new Set(); // indexes of highlighted lines
     this.isHidden = () => false; // whether the quiz hides a line's output
+    this.spoilers = new Set(); // the comments that it hides besides those after such a line
     this.printed = null; // while printing: the {from, to} indexes of the lines, and a {note} if they are not all
     this.list = element("ol");
     container.append(this.list);
@@ -39,7 +40,7 @@ export class Script {
     let command = null; // the most recent command line
     this.tops = this.run.lines.map((line) => {
       const top = y;
-      line.isSpoiler = isComment(line) && command !== null && this.isHidden(command); // it may tell the answer
+      line.isSpoiler = isComment(line) && (this.spoilers.has(line) || (command !== null && this.isHidden(command)));
       if (!isComment(line)) command = line;
       const placeholder = isAnswer(line) ? "Answer: …" : "…";
       line.rows = isComment(line)
@@ -155,8 +156,9 @@ export class Script {
     if (focused) moveFocus(this.list.querySelector("[aria-current]"), { preventScroll: true });
   }
 
-  /** Hides the output of the lines that match a predicate. */
-  hide(isHidden) {
+  /** Hides the output of the lines that match a predicate, the comments after them, and the comments in *spoilers*. */
+  hide(isHidden, spoilers) {
+    this.spoilers = new Set(spoilers);
     this.isHidden = isHidden;
     this.measure();
   }
@@ -167,11 +169,11 @@ export class Script {
   }
 }
 
-function isComment({ text }) {
+export function isComment({ text }) {
   return text.startsWith("#");
 }
 
 /** Returns whether a lesson's comment reveals the output of the preceding command. */
-function isAnswer({ text }) {
+export function isAnswer({ text }) {
   return text.startsWith("# Answer:");
 }

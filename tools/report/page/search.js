@@ -8,13 +8,16 @@ function findEvents(run, layout, text) {
   if (!query) return [];
   const number = query.match(/^(?:line\s*)?(\d+)$/)?.[1];
   const process = run.processes.indexOf(query);
+  const has = (label) => label.toLowerCase().includes(query);
   const matches = (event) => {
     if (process >= 0) return event.process === process;
     if (number && event.line && event.line === Number(number)) return true;
     if (query === "err_dep" || query === "err_key") {
       return event.kind === "operated" && run.operations[event.operation]?.outcome.toLowerCase() === query;
     }
-    return !query.startsWith("line ") && event.text.toLowerCase().includes(query);
+    if (query.startsWith("line ")) return false;
+    // The label of an exchange only counts its writes, if there are several.
+    return has(event.text) || event.writes.some((one) => has(`${run.writes[one].key} = ${run.writes[one].value}`));
   };
   return layout.marks.filter((mark) => matches(run.events[mark]));
 }

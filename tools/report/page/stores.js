@@ -4,6 +4,7 @@ import { areConcurrent } from "./clocks.js";
 import { count, element, paragraph, shorten } from "./elements.js";
 import { moveFocus } from "./focus.js";
 import { abridged } from "./omissions.js";
+import { saveViewState } from "./permalink.js";
 
 const MAX_KEYS = 100; // in the table
 const MAX_LOSERS = 3; // siblings listed below a winner
@@ -31,7 +32,7 @@ export class Stores {
       .filter((key) => !this.key || key === this.key)
       .sort();
     if (!all.length) {
-      this.container.replaceChildren(paragraph(`Nothing has been written${this.key && ` to ${this.key}`} yet.`));
+      this.container.replaceChildren(paragraph(this.key ? `No store has ${this.key}.` : "The stores are empty."));
       return;
     }
     const heads = servers.map((server) => {
@@ -58,6 +59,7 @@ export class Stores {
     const toggle = () => {
       this.isOpen = !this.isOpen;
       this.show(number);
+      saveViewState();
       moveFocus(this.container.querySelector(".fold"));
     };
     const left = isFolded ? `${count(all.length - shown.length, "other key")}` : "fewer keys";

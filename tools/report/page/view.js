@@ -4,6 +4,7 @@ import { Diagram } from "./diagram.js";
 import { byId, duration, element } from "./elements.js";
 import { isFocusChosen } from "./focus.js";
 import { Minimap } from "./minimap.js";
+import { saveViewState } from "./permalink.js";
 import { Stores } from "./stores.js";
 
 const STEP_INTERVAL = 1500; // milliseconds per step during playback
@@ -21,7 +22,10 @@ export class View {
     this.stores = new Stores(run, this.table, (number) => this.select(number));
     this.minimap = new Minimap(this.map, this.diagram);
     this.diagram.onselect = (number) => this.select(number);
-    this.diagram.onlayout = () => this.minimap.draw();
+    this.diagram.onlayout = () => {
+      this.minimap.draw();
+      saveViewState();
+    };
     this.diagram.ondraw = () => {
       this.minimap.move();
       this.followScroll();
@@ -31,8 +35,8 @@ export class View {
   build(container, suffix) {
     const id = (name) => `${name}${suffix}`;
     const qualifier = suffix ? " of the second run" : "";
-    const button = (name, title, text, onclick) =>
-      element("button", { id: id(name), title, "aria-label": title, onclick }, text);
+    const button = (name, title, text, onclick, more = {}) =>
+      element("button", { id: id(name), title, "aria-label": title, onclick, ...more }, text);
     this.playButton = button("play", "play (space)", "▶", () => this.toggle());
     this.slider = element("input", {
       id: id("slider"),
@@ -50,9 +54,9 @@ export class View {
     const controls = element(
       "div",
       { class: "controls" },
-      button("back", "step back (arrow up)", "◂", () => this.step(-1)),
+      button("back", "step back (arrow up)", "◂", () => this.step(-1), { "data-repeats": "" }),
       this.playButton,
-      button("forth", "step forward (arrow down)", "▸", () => this.step(1)),
+      button("forth", "step forward (arrow down)", "▸", () => this.step(1), { "data-repeats": "" }),
       this.slider,
       this.time,
     );
@@ -106,6 +110,7 @@ export class View {
     diagram.goTo(number);
     if (near && diagram.crowded) diagram.zoomInto(number);
     this.onselect(number);
+    saveViewState();
   }
 
   /** Selects an event unless it is undefined. */
@@ -122,6 +127,7 @@ export class View {
     this.diagram.draw();
     this.onselect(null);
     this.followScroll();
+    saveViewState();
   }
 
   /** Redraws after a filter change, and clears the selection if it is now hidden. */
@@ -213,7 +219,10 @@ export function listenToKeys(view, onescape) {
   document.addEventListener("keydown", (press) => {
     if (press.ctrlKey || press.metaKey || press.altKey) return;
     const { target, key } = press;
-    if (key === "Escape") onescape();
+    if (key === "Escape") {
+      press.preventDefault(); // the browser would empty the search field
+      if (!press.repeat) onescape();
+    }
     if (target.closest("input:not([type=range]):not([type=checkbox])")) return;
     if (key === " " && target.closest("button, summary, input") && isFocusChosen()) return;
     if (key in STEPS) view.step(STEPS[key]);

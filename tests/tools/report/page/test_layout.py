@@ -138,3 +138,13 @@ def test_narrow_window(busy: Any) -> None:
     )
     assert lines == [1] * len(entries)  # each in one line
     assert busy.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("runs", [1, 2])
+def test_legend_takes_nothing_from_the_diagram(runs: int, trace: Path, tmp_path: Path, chromium: Any) -> None:
+    with opened(chromium, make_report(tmp_path, *[trace] * runs), viewport={"width": 1366, "height": 650}) as page:
+        before = boxes(page, ".scroller")
+        page.click("#legend summary")
+        assert boxes(page, ".scroller") == before
+        assert_no_overlap(boxes(page, ".scroller, #legend, #details, #lines"))

@@ -14,10 +14,11 @@ from support.reports import (
     make_report,
     record,
     size,
+    table,
 )
 
 from tools.dev.browser import opened
-from tools.dev.driver import MasterProcess
+from tools.dev.driver import ROOT, MasterProcess
 
 
 @pytest.mark.long
@@ -51,7 +52,7 @@ def test_full_quiz(lesson: Path, chromium: Any) -> None:
         assert "?" not in page.locator("#lines .answer").all_inner_texts()
         assert "Answer: …" not in page.locator("#lines .comment").all_inner_texts()
         assert page.locator("#verdict").is_visible()
-        assert "quiz" not in page.evaluate("location.href")
+        assert "?quiz" not in page.evaluate("location.href")
 
 
 @pytest.mark.long
@@ -146,3 +147,82 @@ def test_missed_line_is_explained_below_the_score(page: Any) -> None:
     page.click("#score :text('line 21')")
     assert "ERR_DEP" in page.inner_text("#details .big")
     assert page.inner_text("#details").startswith(score)
+
+
+@pytest.mark.long
+def test_stores_in_a_batch(tmp_path: Path, chromium: Any) -> None:
+    script = PADDING + "joinServer 0\njoinClient 5 0\nput 5 k red\nput 5 k green\nget 5 k\nput 5 k blue\nput 5 z 1\n"
+    with opened(chromium, make_report(tmp_path, record(script, tmp_path / "trace")), "?quiz") as page:
+        assert table(page)[1:] == [["k", "green"]]
+        page.click(".choices button")
+        assert table(page)[1:] == [["k", "green"]]
+        page.locator("#lines button").last.click()
+        assert table(page)[1:] == [["k", "green"]]
+        assert "blue" not in page.evaluate("toSvg(diagram)")
+
+
+def comments(page: Any) -> str:
+    """Return the comments in the script panel, tooltips included."""
+    lines = page.locator("#lines .line:has(.comment)").all()
+    return " ".join(" ".join(f"{line.inner_text()} {line.get_attribute('title')}".split()) for line in lines)
+
+
+@pytest.mark.long
+def test_comments_of_the_tour(tmp_path: Path, chromium: Any) -> None:
+    tour = ROOT / "examples" / "tour.txt"
+    report = make_report(tmp_path, record(tour.read_text(), tmp_path / "trace"), "--script", tour)
+    with opened(chromium, report, "?quiz") as page:
+        outputs = ["colour:ERR_DEP", "shape:ERR_KEY", "colour:blue"]
+        for answered, _ in enumerate(outputs):
+            assert [output for output in outputs if output in comments(page)] == outputs[:answered]
+            assert "Client 5 moves to the other side." in comments(page)
+            page.click(".choices button")
+            assert [output for output in outputs if output in comments(page)] == outputs[: answered + 1]
+            page.keyboard.press("Enter")
+
+
+COMMENTED = """\
+# HIDDEN: the last line is k:red.
+
+# SHOWN: the introduction.
+joinServer 0
+joinClient 5 0
+# SHOWN: this value is tired.
+put 5 k tired
+# HIDDEN: we will read RED.
+put 5 k red
+# SHOWN: the client wrote red last. What does it read?
+
+# SHOWN: is it red or tired?
+
+# HIDDEN: why is it red?
+
+# HIDDEN: the later write wins.
+get 5 k
+"""
+
+
+@pytest.mark.long
+def test_only_comments_that_tell_are_hidden(tmp_path: Path, chromium: Any) -> None:
+    (tmp_path / "script").write_text(COMMENTED)
+    report = make_report(tmp_path, record(COMMENTED, tmp_path / "trace"), "--script", tmp_path / "script")
+    with opened(chromium, report, "?quiz") as page:
+        assert "HIDDEN" not in comments(page)
+        assert page.inner_text("#lines").count("SHOWN") == COMMENTED.count("SHOWN")
+        page.click(".choices button")
+        assert page.inner_text("#lines").count("HIDDEN") == COMMENTED.count("HIDDEN")
+
+
+@pytest.mark.long
+def test_leaving(page: Any) -> None:
+    page.click("#predict")
+    page.click(".choices :text('ERR_DEP')")
+    page.click("#leave-quiz")
+    assert page.inner_text("#score") == "You got 1 of 1 correct before you left the quiz."
+    assert "?" not in page.locator("#lines .answer").all_inner_texts()
+    assert not page.is_visible("#leave-quiz")
+    page.press("#predict", "Enter")
+    assert "Question 1 of" in page.inner_text("#details")
+    page.keyboard.press("Escape")
+    assert page.is_visible("#verdict")
+    assert page.locator(".choices, #score").count() == 0

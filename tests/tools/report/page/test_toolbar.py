@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,9 +11,12 @@ from support.pages import use
 from support.reports import (
     filter_key,
     mark,
+    reported,
     table,
     toggle,
 )
+
+from tools.dev.browser import opened
 
 
 @pytest.mark.long
@@ -59,7 +63,7 @@ def test_filters(small: Any) -> None:
     assert 0 < count() < everything
     assert "get shoesize → ERR_KEY" in small.locator(".label").all_text_contents()
     assert not [label for label in small.locator(".label").all_text_contents() if "password" in label]
-    assert small.locator("#table").inner_text() == "Nothing has been written to shoesize yet."
+    assert small.locator("#table").inner_text() == "No store has shoesize."
     filter_key(small, "")
     assert count() == everything
     small.uncheck('[data-process="client 11"]')
@@ -127,3 +131,17 @@ def test_the_menu_closes(small: Any) -> None:
     assert box.is_visible()
     small.click("#summary")
     assert not box.is_visible()
+
+
+@pytest.mark.long
+def test_search_looks_inside_an_exchange(tmp_path: Path, chromium: Any) -> None:
+    puts = "".join(f"put 10 {key} {key.upper()}s\n" for key in ("apple", "banana", "cherry", "damson", "fig"))
+    script = f"joinServer 0\njoinServer 1\njoinClient 10 0\n{puts}stabilize\n"
+    with opened(chromium, reported(script, tmp_path, "--gossip-interval=0")) as page:
+        page.keyboard.press("/")
+        for query in ("fig", "apples"):
+            page.evaluate("view.deselect()")
+            page.fill("#search", query)
+            page.keyboard.press("Shift+Enter")
+            assert page.inner_text("#finds") == "4 of 4"
+            assert page.inner_text("#details .big") == "receives 5 writes"

@@ -75,7 +75,7 @@ def test_slider_updates_stores(small: Any) -> None:
     small.evaluate(slide, small.evaluate("put => layout.marks[layout.marks.indexOf(put) - 1]", put))
     assert table(small)[1] == ["password", "swordfish", "swordfish"]
     small.evaluate(slide, 0)
-    assert small.locator("#table").inner_text() == "Nothing has been written yet."
+    assert small.locator("#table").inner_text() == "The stores are empty."
 
 
 @pytest.mark.long
@@ -119,7 +119,7 @@ def test_stores_follow_current_event(small: Any) -> None:
     small.keyboard.press("Escape")
     small.evaluate("diagram.scroller.scrollTop = 0")
     small.wait_for_function("view.moment === diagram.lastVisible()")
-    assert small.locator("#table").inner_text() == "Nothing has been written yet."
+    assert small.locator("#table").inner_text() == "The stores are empty."
     assert "as of the last visible event" in small.locator("#narration").inner_text()
     small.evaluate("diagram.scroller.scrollTop = 1e6")
     small.wait_for_function("view.moment === layout.marks.at(-1)")

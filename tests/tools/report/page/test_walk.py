@@ -35,7 +35,7 @@ TARGETS = """selector => [...document.querySelectorAll(selector)].flatMap((node)
 
 CONTROLS = (
     *("#lines button", "#canvas :is(.mark, .bar, .sum)", "#canvas .reach", "#table button", ".controls > *"),
-    *("#menu :is(button:enabled:not(#save), [type=checkbox])", "footer summary"),
+    *("#menu :is(button:enabled:not(#save), [type=checkbox])", "#legend summary"),
 )
 KEYS = ("ArrowDown", "ArrowUp", "n", "p", "Home", "End", "Escape", "Tab")
 
@@ -47,6 +47,8 @@ def act(page: Any, rng: random.Random) -> None:
     """Press a key, or point at a control and click it. After a click, Space must play or pause."""
     action = rng.choice([*CONTROLS, *CONTROLS, *KEYS])
     print(action)  # pytest shows the walk if it fails
+    if action == "Escape" and page.is_visible("#leave-quiz") and page.is_hidden("#views"):
+        return  # it would leave the quiz
     if action in KEYS:
         page.keyboard.press(action)
         return

@@ -1,0 +1,55 @@
+"""Browser tests that the report shows a batch as the script has it, one line after another."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.batches import PADDING
+from support.reports import reported
+from support.scripts import FAULTS, generated
+
+from rpc.tracing import count_batches
+from tools.dev.browser import opened
+
+AT_EVERY_LINE = """() => {
+    view.stores.isOpen = true;
+    const storesAt = (event) => {
+        view.stores.show(event);
+        return document.getElementById("table").textContent;
+    };
+    return run.ran.map((line) => {
+        const { why = [] } = run.operations[run.events[line.event].operation] ?? {};
+        return [line.line, storesAt(line.event), storesAt(run.eventOf(line)), why];
+    });
+}"""
+"""For each line, the stores at its command and at its answer, and the explanation."""
+
+CONTRADICTIONS = """() => run.operations.filter(({ outcome, event, asked, key, write }) =>
+    outcome === "value" && run.storesAt(event).get(asked.at(-1).server).get(key) !== write).map(({ line }) => line)"""
+
+
+def workload(seed: int, operations: int, *options: str) -> str:
+    sizes = ("--operations", str(operations), "--keys", "4", "--servers", "3", "--clients", "4")
+    return PADDING + generated(*sizes, "--seed", str(seed), *options)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(3))
+def test_batches_make_no_difference(seed: int, tmp_path: Path, chromium: Any) -> None:
+    shown = []
+    for name, options in (("batched", ()), ("serial", ("--no-pipeline",))):
+        script = workload(seed, 200, *FAULTS, "--move-every", "12")
+        with opened(chromium, reported(script, tmp_path / name, "--gossip-interval=0", *options)) as page:
+            shown.append(page.evaluate(AT_EVERY_LINE))
+    assert count_batches(tmp_path / "batched" / "trace")
+    assert shown[0] == shown[1]
+
+
+@pytest.mark.long
+def test_stores_agree_with_each_get_despite_gossip(tmp_path: Path, chromium: Any) -> None:
+    script = workload(0, 1500, "--move-every", "20")
+    with opened(chromium, reported(script, tmp_path, "--gossip-interval=0.002")) as page:
+        assert count_batches(tmp_path / "trace")
+        assert page.evaluate(CONTRADICTIONS) == []
