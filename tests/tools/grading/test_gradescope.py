@@ -103,10 +103,11 @@ def test_zip_must_not_replace_a_test(tests: Path) -> None:
 
 
 @pytest.mark.long
-def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:
+def test_problem_is_shown(tests: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     found = gradescope(tests, hand_in(tmp_path / "ann", {"a.py": CORRECT, "b.py": CORRECT}))
     assert (found["score"], found["tests"]) == (0, [])
     assert found["output"] == "the program is ambiguous: the candidates are a.py and b.py"
+    assert f"Needs your attention: {found['output']}" in capfd.readouterr().out
 
 
 @pytest.mark.long

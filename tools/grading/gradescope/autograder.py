@@ -93,7 +93,7 @@ def main(source: Path, root: Path, started: float) -> int:
     _save(results, submission, cases, finished, is_final=True)
     tests = [progress.result for progress in finished.values()]
     attention = [f"Needs your attention: {concern}" for concern in concerns(submission, tests)]
-    if submission.fault is Fault.SETUP:
+    if submission.problem and submission.fault is not Fault.EMPTY:
         attention.append(f"Needs your attention: {submission.problem}")
     if not submission.problem and (skipped := _unfinished(cases, finished)):
         attention.append(f"Needs your attention: there was not enough time for {listed(case.name for case in skipped)}")
