@@ -28,19 +28,20 @@ import argparse
 import re
 import shlex
 import signal
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
+from console import signals
 from formats.output_paths import OutputError, can_write, check_outputs
 from formats.text import printable
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
 from tools.grading.intake.downloads import find_submissions
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
-from tools.grading.intake.roster import RosterError, read_roster
+from tools.grading.intake.roster import Roster, RosterError, read_roster
 from tools.grading.intake.submissions import (
     Fault,
     Submission,
@@ -61,12 +62,14 @@ from tools.grading.judging.suite import (
     read_suite,
     write_template,
 )
+from tools.grading.results.earlier import stamp, with_earlier_names
 from tools.grading.results.explain import explain
-from tools.grading.results.feedback import is_feedback_page, page_paths, write_pages
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.reporters import FORMATS, text, write
-from tools.grading.results.scoring import CaseResult, Grader, SubmissionResult, collect, total_points
+from tools.grading.results.outputs import Outputs, holds_data
+from tools.grading.results.pages import read_page
+from tools.grading.results.reporters import FORMATS, text
+from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import BUG, concerning, exit_message
 from tools.grading.running.sandbox import Limits, user_problem
@@ -87,18 +90,23 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     options = parser.parse_args(argv)
     if options.gradebook and not (options.roster and options.submissions):
         parser.error("--gradebook needs --class and --submissions")
+    if options.gradebook and options.only:
+        parser.error("--gradebook needs the whole suite, so it can't be used with --only")
     if options.column and not options.gradebook:
         parser.error("--column needs --gradebook")
     if options.roster:
         need("charset_normalizer", "requirements-grading.txt")
     if options.junit:
         need("junitparser", "requirements-grading.txt")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that cleanup runs
+    signals.install(signal.SIG_IGN if signal.getsignal(signal.SIGINT) == signal.SIG_IGN else signals.stop)
     try:
         if options.init:
             print(f"{write_template(options.tests)} lists the settings of all tests; edit it as needed")
             return 0
         return _run(options)
+    except signals.Stop as stop:
+        show_progress("")
+        return 128 + stop.signum
     except (OutputError, SuiteError, RosterError, SubmissionError) as error:
         return _fail(str(error))
     except Exception as error:
@@ -110,57 +118,81 @@ def _run(options: argparse.Namespace) -> int:
         return _fail("grading requires Linux, because it uses /proc to find the processes that a program starts")
     if options.user and (problem := user_problem(options.user)):
         return _fail(problem)
+    if missing := [path for path in options.submissions if not os.path.lexists(path)]:
+        return _fail("\n".join(f"{path}: no such submission" for path in missing))
     options.python = options.python and choose_python(options.python)
     roster = read_roster(options.roster) if options.roster else None
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
     _check_outputs(options, suite)
-    points = total_points(suite.cases)
-    gradebook = Gradebook(roster, points, options.column) if roster and options.gradebook else None
     _report("error", suite.problems)
     _report("warning", suite.warnings)
     if not options.submissions and not options.master:
         return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
+    if options.gradebook and suite.problems:
+        return _fail("--gradebook needs the whole suite; correct the errors above")
+    return _grade_and_write(options, suite, roster)
+
+
+def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster | None) -> int:
+    """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
+    gradebook = _open_gradebook(options, roster, suite)
+    files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
+    suite_stamp = stamp(options.tests, options.only, suite.cases)
+    outputs = Outputs(files, options.feedback, suite.cases, suite_stamp, is_class=bool(options.submissions))
+    earlier = outputs.earlier_marks()
 
     isolate, hidden = not options.no_namespaces, _confidential_paths(options, suite)
+    stopped: BaseException | None = None
     with Workers(options.jobs, isolate, options.user, "scripts.forked_masters", hidden) as workers:
         if options.submissions and isolate:
             workers.require_namespaces()
         if options.submissions:
-            sheet = Marksheet(_prepare_class(options, suite, workers), roster)
+            sheet = Marksheet(_prepare_class(options, suite, workers, earlier), roster)
         else:
             sheet = Marksheet(_prepare_command(options, suite, workers))
-        if options.feedback:  # A page that can't be written must not cost the marks, and is reported after them.
-            pages = page_paths(options.feedback, sheet.titles())
-            _check_outputs(options, suite, (page for page in pages if can_write(page, options.feedback)))
+        sheet.recall(earlier, gradebook)
+        # A page that can't be written must not cost the marks, and is reported after them.
+        pages = outputs.page_paths(sheet.titles())
+        _check_outputs(options, suite, [page for page in pages if can_write(page, options.feedback)])
+        outputs.check(sheet.titles(), sheet.graded(is_final=False))
         ungraded = _problems(sheet.submissions, workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
-        results = _grade(options, suite.cases, sheet, workers)
+        try:
+            _grade(options, suite.cases, sheet, workers)
+            signals.ignore()  # until the results are safe
+        except (signals.Stop, Exception) as error:  # such as a closed stdout
+            signals.ignore()
+            if not sheet.has_progress:
+                raise
+            stopped = error
 
+    outputs.check(sheet.titles(), sheet.graded(is_final=True))
+    sheet.give_up(suite.cases)
     problems = [*suite.problems, *_problems(sheet.submissions, workers.folder)]
-    _report("error", (problem for problem in problems if problem not in (*suite.problems, *ungraded)))
-    if gradebook:
+    if gradebook := _open_gradebook(options, roster, suite):  # The earlier upload may have been edited meanwhile.
         sheet.enter_into(gradebook)
-    page_errors = _create_folder(options.feedback) if options.feedback else []  # Other results may go there too.
-    try:
-        for form in FORMATS:
-            if path := getattr(options, form):
-                write(form, path, results, suite.cases, problems)
-        if gradebook:
-            gradebook.write(path := options.gradebook)
-    except OSError as error:
-        return _fail(f"{error.filename or ('standard output' if path == '-' else path)}: {error.strerror}")
-    if options.feedback:
-        page_errors = page_errors or write_pages(options.feedback, results, show_progress)
-        _report("error", page_errors)
-    if gradebook and gradebook.is_changed and _prints_text(options):
-        scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
-        print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date.")
-    _print_closing_notes(options, suite, sheet, workers.notes)
-    if problems or page_errors:
+    write_errors = outputs.write(sheet, gradebook, problems, show_progress, lambda: signals.install(signals.stop))
+    _report("error", (problem for problem in problems if problem not in (*suite.problems, *ungraded)))
+    _report("error", write_errors)
+    if not isinstance(stopped, Exception):
+        _print_closing_notes(options, suite, sheet, gradebook, workers.notes)
+    if stopped:
+        raise stopped
+    if problems or write_errors:
         return 2
-    return int(not all(result.reaches(options.fail_under) for result in results))
+    return int(not all(result.reaches(options.fail_under) for result in sheet.results(with_kept=False)))
+
+
+def _open_gradebook(options: argparse.Namespace, roster: Roster | None, suite: Suite) -> Gradebook | None:
+    """Return the export, with the grades of an earlier upload. Raises RosterError."""
+    if not roster or not options.gradebook:
+        return None
+    gradebook = Gradebook(roster, total_points(suite.cases), options.column)
+    if holds_data(options.gradebook):
+        gradebook.keep(options.gradebook)
+    return gradebook
 
 
 def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:
@@ -170,15 +202,6 @@ def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Pa
     inputs = chain(_test_files(options.tests, suite), _program_files(options))
     check_outputs(results, folders=[options.feedback], inputs=[options.roster])
     check_outputs([*results, options.gradebook], folders=[options.feedback], inputs=inputs)
-
-
-def _create_folder(folder: Path) -> list[str]:
-    """Create a folder and its parents. Return the error, if there is one."""
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        return [f"{error.filename}: {error.strerror}"]
-    return []
 
 
 def _test_files(folder: Path, suite: Suite) -> list[Path]:
@@ -200,7 +223,7 @@ def _program_files(options: argparse.Namespace) -> Iterator[Path]:
 
 def _is_students_work(path: Path) -> bool:
     if path.suffix == ".html":
-        return not is_feedback_page(path)
+        return not read_page(path)
     return path.name in PROGRAMS or path.name.endswith(_SOURCE_SUFFIXES)
 
 
@@ -216,17 +239,20 @@ def _prepare_command(options: argparse.Namespace, suite: Suite, workers: Workers
     try:
         return check_access([replace(by_command(options.master, options.python), rules=suite.rules)], workers)
     except SubmissionError as error:
-        return [Submission(options.master, problem=str(error))]
+        raise SubmissionError(f"{options.master}: {error}") from error
 
 
-def _prepare_class(options: argparse.Namespace, suite: Suite, workers: Workers) -> list[Submission]:
+def _prepare_class(
+    options: argparse.Namespace, suite: Suite, workers: Workers, earlier: Collection[str]
+) -> list[Submission]:
     submissions, unused = [], set(suite.exceptions)
-    for submission in find_submissions(options.submissions, workers.folder):
+    for submission in with_earlier_names(find_submissions(options.submissions, workers.folder), earlier):
         names = map(normalize_name, (submission.name, *submission.aliases))
         name = next((name for name in names if name in suite.exceptions), submission.name)
         unused.discard(name)
         submissions.append(replace(submission, rules=suite.rules_of(name, options.master)))
-    _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
+    if len(submissions) >= len(earlier):  # Otherwise only some students are graded again.
+        _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
     submissions = prepare(submissions, workers, _limits(options), options.python)
     first, *others = submissions
     if not others and first.problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
@@ -247,9 +273,7 @@ def _problems(submissions: Sequence[Submission], scratch: Path) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def _grade(
-    options: argparse.Namespace, cases: Sequence[Case], sheet: Marksheet, workers: Workers
-) -> list[SubmissionResult]:
+def _grade(options: argparse.Namespace, cases: Sequence[Case], sheet: Marksheet, workers: Workers) -> None:
     """Run all tests, printing each student's result as soon as it is complete."""
     total = len(cases) * sum(not submission.problem for submission in sheet.submissions)
     grader = Grader(cases, workers, _limits(options), explain)
@@ -259,23 +283,29 @@ def _grade(
             show_progress(f"graded {number} of {total} tests")
             yield result
 
-    results = []
     for result in sheet.fill(collect(sheet.submissions, with_progress(), cases)):
         if _prints_text(options):
             show_progress("")
             with concerning(result.title):
                 print("\n".join(text(result)), flush=True)
-        results.append(result)
     show_progress("")
-    return results
 
 
-def _print_closing_notes(options: argparse.Namespace, suite: Suite, sheet: Marksheet, notes: Sequence[str]) -> None:
+def _print_closing_notes(
+    options: argparse.Namespace, suite: Suite, sheet: Marksheet, gradebook: Gradebook | None, notes: Sequence[str]
+) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
-    lines = [] if quiet and options.no_namespaces else [*notes]
+    lines = []
+    if gradebook and gradebook.is_changed and not quiet:
+        points = total_points(suite.cases)
+        scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
+        lines += [
+            f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date."
+        ]
+    lines += [] if quiet and options.no_namespaces else notes
     attention = [*map(describe_unused_output, suite.unused_outputs)]
-    attention += sheet.attention(guesses_only=quiet or not options.submissions)
+    attention += sheet.attention(without_errors=quiet or not options.submissions)
     if attention:
         lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
     for line in lines:
@@ -283,7 +313,7 @@ def _print_closing_notes(options: argparse.Namespace, suite: Suite, sheet: Marks
 
 
 def _prints_text(options: argparse.Namespace) -> bool:
-    return not options.quiet and all(getattr(options, form) != "-" for form in FORMATS)
+    return not options.quiet and all(str(getattr(options, form)) != "-" for form in (*FORMATS, "gradebook"))
 
 
 def _limits(options: argparse.Namespace) -> Limits:
@@ -394,7 +424,11 @@ def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_output_options(parser: argparse.ArgumentParser) -> None:
-    add = parser.add_argument_group("results", "A FILE of - replaces the text on standard output.").add_argument
+    add = parser.add_argument_group(
+        "results",
+        "Students whom this run doesn't grade keep their earlier results. "
+        "A FILE of - replaces the text on standard output.",
+    ).add_argument
     for form, description in FORMATS.items():
         add(f"--{form}", metavar="FILE", help=description)
     add(

@@ -86,7 +86,7 @@ def test_build_leaves_too_long_a_path(tests):
     assert (result["problem"], result["tests"], status) == (problem, [], 2)
     assert errors == f"error: {tests.with_name('bob')}: {problem}\n"
     rows = csv.DictReader(tests.with_name("marks.csv").read_text().splitlines())
-    assert [row["problem"] for row in rows] == ["", "", problem, ""]
+    assert [row["problem"] for row in rows][1:] == ["", problem, ""]
 
 
 @pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["default", "no namespaces"])
@@ -129,7 +129,7 @@ def test_upload_with_too_long_a_name(tests):
     files = {f"bob_101_9001_{'x' * 250}.py": CORRECT, "cat_102_9002_master": SHELL}
     hand_in(tests.parent, {"class.zip": zipped(files)})
     done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-")
-    assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [0, 2]
+    assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [None, 2]
     assert done.stderr.startswith("error: bob: ")
 
 
@@ -176,7 +176,7 @@ def test_folder_that_cannot_be_removed(place, tests):
     assert (result["score"], status, errors) == (2, 0, f"warning: the temporary folder {left} could not be removed\n")
 
 
-@pytest.mark.parametrize(("line", "score"), [("#!/bin/sh -e\0", 2), ("#!/bin/sh\0", 0)])
+@pytest.mark.parametrize(("line", "score"), [("#!/bin/sh -e\0", 2), ("#!/bin/sh\0", None)])
 def test_nul_in_the_first_line(line, score, tests):
     hand_in(tests.parent, {"bob/master": f"{line}\necho a:b\n"})
     result, _, errors = grade_class(tests, "bob")

@@ -210,6 +210,7 @@ def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     idle.mkdir()
     (idle / "master").write_text("#!/bin/sh\n")
     missing = tmp_path / "in" / "nobody"
+    missing.symlink_to("nowhere")
     done = grade(tests, "--submissions", *map(str, (correct, idle, missing)))
     assert done.returncode == 2
     wanted = "set `errors = true` if that is intended"
@@ -328,7 +329,6 @@ def test_commands_in_manual(tmp_path: Path) -> None:
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
     assert (tmp_path / "autograder.zip").exists()
-    assert os.listdir(tmp_path / "ann-pages") == ["ann.html"]
     assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()

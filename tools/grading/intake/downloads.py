@@ -153,8 +153,7 @@ def _zip_entries(path: Path) -> set[Path]:
 def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path) -> Submission:
     """Gather one student's uploads in a folder, under their original names."""
     if not uploads:
-        doubt = "only online text or a link was handed in"
-        return replace(submission, problem=doubt, fault=Fault.EMPTY, doubts=(doubt,))
+        return replace(submission, problem="only online text or a link was handed in", fault=Fault.REVIEW)
     versions: defaultdict[str, list[str]] = defaultdict(list)
     try:
         with folders.new_folder(scratch) as folder:

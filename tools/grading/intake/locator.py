@@ -7,6 +7,7 @@ An archive counts as a folder. A candidate is a folder that contains
 - a file that the `master` or `build` command refers to, if those are set.
 
 By default, a submission without such a file is searched again for any source file or executable.
+Unless the choice is obvious, it is in doubt if another program lies deeper, or may lie where the search can't look.
 """
 
 from __future__ import annotations
@@ -50,6 +51,8 @@ _UNPACKED = "__unpacked_"
 _MAX_DEPTH = 10
 _MAX_NAMED = 4
 
+_TOO_DEEP = f"its folders are nested more than {_MAX_DEPTH} deep, which is as far as the grader searches"
+
 
 class Location(NamedTuple):
     """Where the program is."""
@@ -62,6 +65,8 @@ class Location(NamedTuple):
     """Reports which candidate was used, unless there was nothing else."""
     problem: str = ""
     """Why no candidate could be chosen."""
+    doubts: tuple[str, ...] = ()
+    """Why another program may be meant."""
 
 
 class Locator:
@@ -72,32 +77,42 @@ class Locator:
         self._unpacker = Unpacker()
         self._unpacked: dict[Path, Path] = {}
         self._errors: list[str] = []
-        self.wrappers: list[Path] = []
-        """The archives that wrap the whole submission, outermost first."""
-        self.unpack_error = ""
-        """Why the last of them can't be unpacked, or "" if it can."""
+        self._is_too_deep = False
+        self._unpack_error = ""  # of an archive that wraps the whole submission
         self.root = self._unwrap(folder)
         """The submission without the folders and archives that merely wrap it."""
 
     def is_empty(self) -> bool:
         """Check whether the submission has no file with any content."""
-        return not self._search(_nonempty_files)
+        return not any(self._levels(_nonempty_files)) and not self._is_too_deep
 
     def locate(self) -> Location:
         """Apply the rule."""
-        if self.unpack_error:
-            return Location(self.root, problem=self.unpack_error)
-        candidates, any_name = self._search(self._expected_file), False
+        if self._unpack_error:
+            return Location(self.root, problem=self._unpack_error)
+        levels, any_name = self._levels(self._expected_file), False
+        candidates = next(levels, [])
+        unseen = [*self._errors, *([_TOO_DEEP] if self._is_too_deep and not candidates else [])]
         if not candidates and not self._errors and not self._rules.master and not self._rules.build:
-            candidates, any_name = self._search(_programs), True
+            levels, any_name = self._levels(_programs), True
+            candidates = next(levels, [])
         if not candidates:
-            return Location(self.root, problem=next(iter(self._errors), ""))
-        names = [str(candidate.path.relative_to(self.root)).replace(_UNPACKED, "") for candidate in candidates]
+            return Location(self.root, problem=next(iter(unseen), ""))
+        names = self._names(candidates)
         if len(candidates) > 1:
             return Location(self.root, problem=f"{AMBIGUOUS}: the candidates are {abbreviate(names)}")
         ((folder, path),) = candidates
         is_obvious = folder == self.root and (not any_name or len(visible_entries(folder)) == 1)
-        return Location(folder, path.name if any_name else "", "" if is_obvious else f"{names[0]} was used.")
+        deeper = [] if is_obvious else [one for level in levels for one in level]
+        if rivals := [one for one in deeper if any_name or one.is_version_of(candidates[0])]:
+            unseen.append(f"it also has {abbreviate(self._names(rivals))}")
+        doubts = tuple(f"{names[0]} was used, but {reason}" for reason in unseen[:1])
+        return Location(
+            folder, path.name if any_name else "", "" if is_obvious else f"{names[0]} was used.", "", doubts
+        )
+
+    def _names(self, candidates: Sequence[_Candidate]) -> list[str]:
+        return [str(candidate.path.relative_to(self.root)).replace(_UNPACKED, "") for candidate in candidates]
 
     def _unwrap(self, folder: Path) -> Path:
         """Descend while a folder holds only one folder or archive, and the rules don't mention it."""
@@ -105,11 +120,10 @@ class Locator:
             entries = visible_entries(folder)
             if len(entries) != 1 or self._is_mentioned(entries[0]):
                 break
-            self.wrappers += filter(is_archive, entries)
             try:
                 inner = self._open(entries[0])
             except ArchiveError as error:
-                inner, self.unpack_error = None, str(error)
+                inner, self._unpack_error = None, str(error)
             if not inner:
                 break
             folder = inner
@@ -137,14 +151,14 @@ class Locator:
             return not self._expected_file(path) and not _programs(path)
         return path.name == "node_modules"
 
-    def _search(self, matches: Callable[[Path], list[Path]]) -> list[_Candidate]:
-        """Search breadth first, and return the matches at the first depth that has any."""
+    def _levels(self, matches: Callable[[Path], list[Path]]) -> Iterator[list[_Candidate]]:
+        """Search breadth first, and yield the matches of each depth that has any."""
         level = [self.root]
         for _ in range(_MAX_DEPTH):
             if candidates := [_Candidate(folder, path) for folder in level for path in matches(folder)]:
-                return candidates
+                yield candidates
             level = [inner for folder in level for inner in self._subfolders(folder)]
-        return []
+        self._is_too_deep = bool(level)
 
     def _subfolders(self, folder: Path) -> Iterator[Path]:
         for path in visible_entries(folder):
@@ -168,6 +182,10 @@ class Locator:
 class _Candidate(NamedTuple):
     folder: Path
     path: Path
+
+    def is_version_of(self, other: _Candidate) -> bool:
+        """Check whether this has the name of another candidate, and is not a part of that one's project."""
+        return self.path.stem.lower() == other.path.stem.lower() and not self.folder.is_relative_to(other.folder)
 
 
 def actual_name(folder: Path, name: str) -> str | None:

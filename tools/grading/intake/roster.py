@@ -60,6 +60,8 @@ class Student(NamedTuple):
     """Moodle only: the parts of the column Status, such as "Submitted for grading" and "2 hours late"."""
     may_have_override: bool = False
     """Moodle only: whether there is a column Due date. Moodle adds it for everyone if anyone has an override."""
+    is_locked: bool = False
+    """Moodle only: whether the grade is locked or overridden in the gradebook, so that an import skips the row."""
 
 
 @dataclass(frozen=True)
@@ -159,6 +161,7 @@ def _student(kind: RosterKind, row: int, cells: Mapping[str, str]) -> Student | 
         return Student(row, name, cells["id"], logins) if cells["id"] else None
     if number := re.fullmatch(r"\D*(\d+)", cells["identifier"]):
         name, status = cells["full name"] or cells["identifier"], tuple(filter(None, cells["status"].split(" - ")))
-        has_due_date = "due date" in cells
-        return Student(row, name, number[1], logins, team=cells["group"], status=status, may_have_override=has_due_date)
+        student = Student(row, name, number[1], logins, team=cells["group"], status=status)
+        is_locked = normalise(cells["grade can be changed"]) == "no"
+        return student._replace(may_have_override="due date" in cells, is_locked=is_locked)
     return None

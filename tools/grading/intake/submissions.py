@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import TypeVar
 
 from formats.text import listed
-from tools.grading.intake.archives import is_zip
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,
@@ -105,9 +104,9 @@ class Submission:
     notes: tuple[str, ...] = ()
     """Sentences about what was adjusted to make it run."""
     doubts: tuple[str, ...] = ()
-    """Guesses that the teacher should check."""
-    choice: str = ""
-    """The note about which program was used, if the grader had to search for it."""
+    """Reasons to think that other files were meant. The teacher should check them, and they count if a test fails."""
+    guess: str = ""
+    """The note about which program was used, if none had an expected name."""
     built: str = ""
     """The output of its build."""
     build_failed: bool = False
@@ -295,7 +294,6 @@ def _locate(submission: Submission, root: Path) -> Submission:
     if locator.is_empty():
         raise SubmissionError("the submission is empty", Fault.EMPTY)
     root, location = locator.root, locator.locate()
-    submission = replace(submission, fault=_fault_of(locator, rules), choice=location.note)
     if location.problem:
         return replace(submission, problem=location.problem)
     cwd = location.folder.relative_to(root)
@@ -304,20 +302,10 @@ def _locate(submission: Submission, root: Path) -> Submission:
     if missing:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
-    return replace(submission, folder=root, cwd=cwd, programs=programs).with_note(location.note)
-
-
-def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
-    """Decide whether a problem with this submission would be an error.
-
-    Exit statuses are stable. Release 0.2.0 unpacked only zip files: it executed any other lone archive, and ran a
-    command that names no file whatever the folder held. Both scored 0 without an error.
-    """
-    only_zips = all(map(is_zip, locator.wrappers))
-    is_corrupt_zip = only_zips and locator.unpack_error
-    is_incomplete = not all(glob(name, root_dir=locator.root) for name in rules.files)
-    needs_program = bool(_files_to_run(_split(rules.master))) if rules.master else only_zips
-    return Fault.SUBMISSION if rules.build or is_corrupt_zip or is_incomplete or needs_program else Fault.REVIEW
+    guess, doubts = location.note if location.program else "", (*submission.doubts, *location.doubts)
+    return replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts).with_note(
+        location.note
+    )
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:

@@ -1,26 +1,60 @@
-"""Finds the signs that a submission's mark may not reflect its work. None of them changes the mark."""
+"""Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from formats.text import listed
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import NOTHING, Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
 _MAX_NAMES = 3
 
+_MISSING_SOFTWARE = re.compile(
+    r"No module named|cannot import name .*/lib(64)?/python|Cannot find (module|package)|cannot load such file|"
+    r"Can't locate \S+ in @INC|NoClassDefFoundError|UnsupportedClassVersionError|error while loading shared libraries|"
+    r"command not found|\d: \S+: not found|env: \S+: No such file|multiprocessing doesn't fork|could not be started"
+)
+
+
+def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
+    """Say why the lost points may not be the author's fault, so that there is no mark, or return ""."""
+    failed = [test for test in tests if test.share < 1]
+    has_no_answer_right = len(failed) > 0 and not any(test.share for test in tests if test.case.questions)
+    silent = [mark for test in failed for mark in test.marks if _lacks_answers(mark)]
+    causes = [note for mark in silent for note in mark.notes if _MISSING_SOFTWARE.search(note)]
+    causes += [mark.environment_cause for mark in silent if mark.environment_cause and has_no_answer_right]
+    if causes:
+        return _blame_setup(causes[0])
+    if failed and submission.doubts:
+        return "; ".join(submission.doubts)
+    if has_no_answer_right and submission.guess:
+        return f"no test passed, so check that the intended program ran. {submission.guess}"
+    return ""
+
+
+def _lacks_answers(mark: Mark) -> bool:
+    """Check whether a run has left questions open. One that answers them all is judged, whatever it logs."""
+    is_missing = any(difference.got == NOTHING for difference in mark.differences)
+    return not mark.correct and (not mark.output or is_missing or any(one.unanswered for one in mark.violations))
+
+
+def _blame_setup(cause: str) -> str:
+    return f"the setup may be at fault. {cause}"
+
 
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield what the teacher should check about a submission and its results, each as a clause."""
-    yield from submission.doubts
     marks = [mark for test in tests for mark in test.marks]
-    if cause := next((mark.environment_cause for mark in marks if mark.environment_cause), ""):
-        yield f"the setup may be at fault. {cause}"
-    if submission.choice and tests and not any(test.passed for test in tests):
-        yield f"no test passed, so check that the intended program ran. {submission.choice}"
+    if reason := doubt(submission, tests):
+        yield reason
+    else:
+        yield from submission.doubts
+        if cause := next((mark.environment_cause for mark in marks if mark.environment_cause), ""):
+            yield _blame_setup(cause)
     has_points = any(test.score for test in tests)
     if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):
         yield "it never started another process, so check that it has real servers and clients"

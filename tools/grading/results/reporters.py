@@ -1,4 +1,4 @@
-"""Output formats for grading results: text, JSON, CSV, JUnit XML, TAP 14, and Markdown for GitHub.
+"""Output formats for grading results: text, JSON, CSV, JUnit XML, TAP, and Markdown for GitHub.
 
 docs/writing-tests.md lists the JSON fields.
 """
@@ -13,7 +13,9 @@ import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import count
 from typing import Any
+from xml.etree import ElementTree
 
 import formats.text
 from formats.text import listed
@@ -31,26 +33,34 @@ FORMATS = {
     "tap": "write the results in the Test Anything Protocol",
     "summary": "append a Markdown summary, as in --summary $GITHUB_STEP_SUMMARY",
 }
-"""The formats of `write`. Each is an option of `grade`, with this help text."""
+"""The formats of `render`. Each is an option of `grade`, with this help text."""
+
+LABEL = "daadkvs"
+"""The name under which a format carries a student's `label`."""
 
 
-def write(
-    format_name: str, path: str, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
-) -> None:
-    """Write the results in one of the `FORMATS`. The path "-" means standard output. Raises OSError."""
+def render(
+    format_name: str,
+    path: str,
+    results: Sequence[SubmissionResult],
+    cases: Sequence[Case],
+    problems: Sequence[str],
+    suite: str,
+) -> str:
+    """Format the results in one of the `FORMATS`, for the file *path*. *suite* is the stamp of the *cases*."""
     formatters: dict[str, Callable[[], str]] = {
-        "json": lambda: json.dumps(to_dict(results, problems), indent=1) + "\n",
-        "csv": lambda: to_csv(results, cases),
-        "junit": lambda: junit(results),
-        "tap": lambda: "\n".join(tap(results)) + "\n",
+        "json": lambda: json.dumps(to_dict(results, problems) | {"suite": suite}, indent=1) + "\n",
+        "csv": lambda: to_csv(results, cases, suite),
+        "junit": lambda: junit(results, suite),
+        "tap": lambda: tap(results, suite),
         "summary": lambda: github(results, os.path.getsize(path) if os.path.isfile(path) else 0),
     }
-    content = formatters[format_name]()
-    if path == "-":
-        print(content, end="", flush=True)
-        return
-    with open(path, "a" if format_name == "summary" else "w", encoding="utf-8") as file:
-        file.write(content)
+    return formatters[format_name]()
+
+
+def label(title: str, result: SubmissionResult, suite: str) -> str:
+    """Return one short line that tells a later run whose result this is, for the formats that are hard to read back."""
+    return json.dumps([title[:400], suite, result.has_mark, result.problem[:100]])
 
 
 def made_unique(titles: Iterable[str], key: Callable[[str], str] = str) -> Iterator[str]:
@@ -63,7 +73,7 @@ def made_unique(titles: Iterable[str], key: Callable[[str], str] = str) -> Itera
         yield title
 
 
-def _with_titles(results: Sequence[SubmissionResult]) -> Iterator[tuple[str, SubmissionResult]]:
+def with_titles(results: Sequence[SubmissionResult]) -> Iterator[tuple[str, SubmissionResult]]:
     """Pair each result with a title that no other has."""
     return zip(made_unique(result.title for result in results), results, strict=True)
 
@@ -77,7 +87,7 @@ _MAX_DIFFERENCES = 5
 
 def text(result: SubmissionResult) -> Iterator[str]:
     """Yield the terminal report for one submission."""
-    yield f"{printable(result.title)}: {result.score:g} of {result.max_score:g} points"
+    yield f"{printable(result.title)}: {result.outcome}"
     yield from (f"  {printable(message)}" for message in (*result.notes, result.problem) if message)
     if not result.cases:
         return
@@ -168,15 +178,16 @@ def _labelled(label: str, text: str) -> Iterator[str]:
 
 def to_dict(results: Sequence[SubmissionResult], problems: Sequence[str]) -> dict[str, Any]:
     """Convert the results to JSON values."""
-    return {"submissions": [_submission(item) for item in results], "problems": list(problems)}
+    return {"submissions": [_submission(*item) for item in with_titles(results)], "problems": list(problems)}
 
 
-def _submission(result: SubmissionResult) -> dict[str, Any]:
+def _submission(title: str, result: SubmissionResult) -> dict[str, Any]:
     return {
         "name": result.name,
+        "title": title,
         "id": result.id or None,
         "login": result.login or None,
-        "score": result.score,
+        "score": result.score if result.has_mark else None,
         "max_score": result.max_score,
         "seconds": result.seconds,
         "problem": result.problem or None,
@@ -220,17 +231,24 @@ def _test(result: CaseResult) -> dict[str, Any]:
 # -- CSV ----------------------------------------------------------------------------------------------------
 
 
-def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
+def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case], suite: str = "") -> str:
     """Format a class as CSV: a header, a row with the available points, and one row per submission."""
-    buffer = io.StringIO()
-    rows = csv.writer(buffer, lineterminator="\n")
-    rows.writerow(["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"])
-    rows.writerow(["(points)", total_points(cases), *(case.settings.points for case in cases), ""])
-    for title, result in _with_titles(results):
-        scores = [item.score for item in result.cases] or [0] * len(cases)
+    rows: list[list[object]] = [
+        ["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"],
+        ["(points)", total_points(cases), *(case.settings.points for case in cases), suite and f"suite {suite}"],
+    ]
+    for title, result in with_titles(results):
+        scores = [result.score, *([item.score for item in result.cases] or [0] * len(cases))]
         message = result.problem or " ".join(result.notes)
         name = f"'{title}" if _is_converted(title) else _escape_formula(title)
-        rows.writerow([name, result.score, *scores, _escape_formula(message)])
+        rows.append([name, *(scores if result.has_mark else [""] * len(scores)), _escape_formula(message)])
+    return csv_text(rows)
+
+
+def csv_text(rows: Iterable[Iterable[object]]) -> str:
+    """Join the rows of a CSV file."""
+    buffer = io.StringIO()
+    csv.writer(buffer, lineterminator="\n").writerows(rows)
     text = buffer.getvalue()
     return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
 
@@ -259,13 +277,13 @@ def _is_converted(name: str) -> bool:
 # -- JUnit XML ----------------------------------------------------------------------------------------------
 
 
-def junit(results: Sequence[SubmissionResult]) -> str:
+def junit(results: Sequence[SubmissionResult], stamp: str = "") -> str:
     """Format the results as JUnit XML, with one test suite per submission."""
     # An optional dependency.
-    from junitparser import Failure, JUnitXml, Properties, Property, TestCase, TestSuite
+    from junitparser import Error, Failure, Properties, Property, TestCase, TestSuite
 
-    def failed(case: TestCase, message: str, details: str) -> TestCase:
-        failure = Failure(printable(message))
+    def failed(case: TestCase, message: str, details: str, has_mark: bool = True) -> TestCase:
+        failure = (Failure if has_mark else Error)(printable(message))
         failure.text = details
         case.result = [failure]
         return case
@@ -277,14 +295,25 @@ def junit(results: Sequence[SubmissionResult]) -> str:
         case.append(properties)  # type: ignore[no-untyped-call]
         return case if result.passed else failed(case, summary(result), "\n".join(failure_details(result)))
 
-    document = JUnitXml("grading")
-    for title, result in _with_titles(results):
+    suites = []
+    for title, result in with_titles(results):
         suite = TestSuite(printable(title))
+        suite.add_property(LABEL, label(title, result, stamp))
         if result.problem:
-            suite.add_testcase(failed(TestCase("submission", printable(title)), result.problem, ""))
+            suite.add_testcase(failed(TestCase("submission", printable(title)), result.problem, "", result.has_mark))
         for item in result.cases:
             suite.add_testcase(tested(title, item))
-        document.add_testsuite(suite)
+        suites.append(ElementTree.fromstring(suite.tostring()))  # type: ignore[no-untyped-call]
+    return junit_text(suites)
+
+
+def junit_text(suites: Iterable[ElementTree.Element]) -> str:
+    """Join the test suites of a JUnit file."""
+    from junitparser import JUnitXml, TestSuite
+
+    document = JUnitXml("grading")
+    for suite in suites:
+        document.add_testsuite(TestSuite.fromstring(ElementTree.tostring(suite, "unicode")))
     buffer = io.BytesIO()
     document.write(buffer)
     return buffer.getvalue().decode("utf-8")
@@ -293,20 +322,25 @@ def junit(results: Sequence[SubmissionResult]) -> str:
 # -- the Test Anything Protocol -----------------------------------------------------------------------------
 
 
-def tap(results: Sequence[SubmissionResult]) -> Iterator[str]:
-    """Yield the lines of a TAP report, with one test point per submission and test."""
-    yield "TAP version 14"
-    yield f"1..{sum(max(1, len(result.cases)) for result in results)}"
-    number = 0
-    for result in results:
-        if not result.cases:
-            number += 1
-            yield f"not ok {number} - {_escape_tap(result.name)}: {_escape_tap(result.problem)}"
-        for item in result.cases:
-            number += 1
-            status = "ok" if item.passed else "not ok"
-            yield f"{status} {number} - {_escape_tap(result.name)}: {_escape_tap(item.case.name)}"
-            yield from _diagnosis(item)
+def tap(results: Sequence[SubmissionResult], suite: str = "") -> str:
+    """Format the results as TAP, with one test point per submission and test."""
+    return tap_text("\n".join(_test_points(*item, suite)) + "\n" for item in with_titles(results))
+
+
+def tap_text(blocks: Iterable[str]) -> str:
+    """Join the parts of a TAP file, and number their test points. Older releases of `prove` reject version 14."""
+    numbers = count(1)
+    body, total = re.subn(r"(?m)^((?:not )?ok) \d+", lambda point: f"{point[1]} {next(numbers)}", "".join(blocks))
+    return f"TAP version 13\n1..{total}\n{body}"
+
+
+def _test_points(title: str, result: SubmissionResult, suite: str) -> Iterator[str]:
+    yield f"# {LABEL} {label(title, result, suite)}"
+    if not result.cases:
+        yield f"not ok 0 - {_escape_tap(title)}: {'' if result.has_mark else 'no mark: '}{_escape_tap(result.problem)}"
+    for item in result.cases:
+        yield f"{'ok' if item.passed else 'not ok'} 0 - {_escape_tap(title)}: {_escape_tap(item.case.name)}"
+        yield from _diagnosis(item)
 
 
 def _diagnosis(result: CaseResult) -> Iterator[str]:
@@ -317,7 +351,9 @@ def _diagnosis(result: CaseResult) -> Iterator[str]:
     yield f"  message: {json.dumps(summary(result), ensure_ascii=False)}"
     if not result.passed:
         yield "  details:"
-        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in failure_details(result))
+        for line in failure_details(result):
+            # `prove` takes a string whose first word ends in a colon for a mapping, and gives up.
+            yield "    - " + re.sub(r"^(\S+\s*):(?=\s)", r"\1\\x3a", json.dumps(line, ensure_ascii=False))
     yield "  ..."
 
 
@@ -358,7 +394,7 @@ def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
 
 
 def _head(result: SubmissionResult) -> Iterator[str]:
-    yield f"## {_escape_markdown(result.title)}: {result.score:g} of {result.max_score:g} points"
+    yield f"## {_escape_markdown(result.title)}: {result.outcome}"
     yield ""
     for message in (*result.notes, result.problem):
         yield from (_escape_markdown(message), "") if message else ()

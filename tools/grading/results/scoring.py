@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from tools.grading.intake.submissions import Submission
+from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
@@ -62,7 +62,7 @@ class SubmissionResult:
     name: str
     cases: tuple[CaseResult, ...]
     problem: str = ""
-    """Why it could not be graded; empty if it was."""
+    """Why it has no `cases`."""
     notes: tuple[str, ...] = ()
     """The adjustments that were needed to run it."""
     built: str = ""
@@ -76,6 +76,8 @@ class SubmissionResult:
     """What sets this student apart from others with the same name. It is empty if the name is unique."""
     is_empty: bool = False
     """Whether the `problem` is that nothing was handed in. That is the only one that earns a mark: 0."""
+    is_placeholder: bool = False
+    """Whether this run was given no work of the student. Such a result replaces no earlier one."""
 
     @property
     def has_mark(self) -> bool:
@@ -199,18 +201,24 @@ class Grader:
 
 def collect(
     submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult | str]], cases: Sequence[Case]
-) -> Iterator[SubmissionResult]:
-    """Group results by submission, and yield the submissions in order as soon as they are complete."""
+) -> Iterator[tuple[int, SubmissionResult]]:
+    """Group results by submission, and yield each submission's, with its index, as soon as it is complete."""
     found: dict[int, list[CaseResult]] = {}
-    problems = [submission.problem for submission in submissions]
     for index, submission in enumerate(submissions):
+        if submission.problem:
+            yield index, result_of(submission, (), cases)
+    for index, result in results:
+        if isinstance(result, str):
+            yield index, result_of(submissions[index].ungraded(result), (), cases)
+            continue
         done = found.setdefault(index, [])
-        while not problems[index] and len(done) < len(cases):
-            owner, result = next(results)
-            if isinstance(result, str):
-                problems[owner] = result
-            else:
-                found.setdefault(owner, []).append(result)
-        tests = () if problems[index] else tuple(sorted(done, key=lambda test: test.number))
-        details = problems[index], submission.notes, submission.built
-        yield SubmissionResult(submission.name, tests, *details, total_points(cases))
+        done.append(result)
+        if len(done) == len(cases):
+            yield index, result_of(submissions[index], sorted(done, key=lambda test: test.number), cases)
+
+
+def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequence[Case]) -> SubmissionResult:
+    """Combine a submission with its results on all *cases*, or on none if it has a problem."""
+    details = submission.problem, submission.notes, submission.built, total_points(cases)
+    is_empty = bool(submission.problem) and submission.fault is Fault.EMPTY
+    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from pathlib import Path
@@ -114,8 +115,23 @@ def test_build_unpacks_the_archive(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_failed_guess_needs_attention(tests: Path, tmp_path: Path) -> None:
-    ann = hand_in(tmp_path / "ann", {"setup.py": "pass", "src/kvs.py": CORRECT})
-    bob = hand_in(tmp_path / "bob", {"README": "text", "src/kvs.py": CORRECT})
-    (line,) = grade(tests, "--submissions", ann, bob).stdout.partition("Needs your attention:\n")[2].splitlines()
-    assert line.startswith("  ann: ") and "setup.py" in line
+def test_only_a_failed_guess_has_no_mark(tests: Path, tmp_path: Path) -> None:
+    wrong = "print('a:c')"
+    submissions = {
+        "other program": ({"setup.py": "pass", "src/kvs.py": CORRECT}, None),
+        "other language": ({"plot.py": "pass", "Master.java": "class Master {}"}, None),
+        "other version": ({"old/master.py": wrong, "new/src/master.py": CORRECT}, None),
+        "damaged version": ({"old/master.py": wrong, "new.zip": "PK"}, None),
+        "right guess": ({"README": "text", "src/kvs.py": CORRECT}, 1),
+        "only master": ({"README": "text", "src/master.py": wrong}, 0),
+        "top master": ({"master.py": wrong, "old/master.py": CORRECT}, 0),
+        "only file": ({"kvs.py": wrong}, 0),
+    }
+    folders = [hand_in(tmp_path / name, files) for name, (files, _) in submissions.items()]
+    done = grade(tests, "--submissions", *folders, "--json", "-")
+    expected = {name: score for name, (_, score) in submissions.items()}
+    assert {one["name"]: one["score"] for one in json.loads(done.stdout)["submissions"]} == expected
+    listed = [
+        line.partition(":")[0].strip() for line in done.stderr.partition("Needs your attention:\n")[2].splitlines()
+    ]
+    assert listed == [name for name, score in expected.items() if score is None]

@@ -36,14 +36,14 @@ def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
     done = grade(tests, "--submissions", *folder.iterdir(), *options)
     assert done.returncode == 0
     assert done.stderr == f"warning: {tmp_path}/class.csv: no row matches the submission 'guest'\n"
-    assert done.stdout.endswith("Needs your attention:\n  guest: it matches no row of the class list\n")
-    assert (tmp_path / "marks.csv").read_text("utf-8-sig").splitlines() == [
-        "submission,score,one,problem",
-        "(points),1.0,1.0,",
+    attention = done.stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert [line.split()[0] for line in attention] == ["Eve:", "Max:", "guest:"]
+    doubt = "no work was found, but a submission that matches no row may be this student's"
+    assert (tmp_path / "marks.csv").read_text("utf-8-sig").splitlines()[2:] == [
         "Zoë,1.0,1.0,",
-        "Eve,0,0,nothing was handed in",
+        f'Eve,,,"{doubt}"',
         "Ann,1.0,1.0,",
-        "Max,0,0,nothing was handed in",
+        f'Max,,,"{doubt}"',
         "Jo,1.0,1.0,",
         "guest,1.0,1.0,",
     ]

@@ -34,9 +34,9 @@ REFUSED = {
         {"README": "text", "report.pdf": "%PDF"},
         "there is no master or master.py in it, only README and report.pdf",
     ),
-    "crlf": (
-        {"master": SHELL.replace("\n", "\r\n")},
-        "master can't be started: its #! line has a Windows line ending (CR LF), so the CR becomes part of '/bin/sh'",
+    "too deep": (
+        {"a/b/c/d/e/f/g/h/i/j/k/" * 2 + "master": SHELL},
+        "its folders are nested more than 10 deep, which is as far as the grader searches",
     ),
     "no interpreter": (
         {"master": "#!/usr/bin/env python99\n"},
@@ -62,11 +62,11 @@ def test_problems_reach_every_format(tests: Path, tmp_path: Path) -> None:
     done = grade(tests, "--submissions", *folders, "--csv", tmp_path / "marks.csv", "--json", tmp_path / "marks.json")
     assert done.returncode == 2
     assert done.stderr.splitlines() == [f"error: {tmp_path / name}: {problem}" for name, problem in problems]
-    assert done.stdout.startswith("".join(f"{name}: 0 of 1 points\n  {problem}\n" for name, problem in problems))
+    assert done.stdout.startswith("".join(f"{name}: no mark\n  {problem}\n" for name, problem in problems))
     rows = list(csv.reader((tmp_path / "marks.csv").read_text().splitlines()))
-    assert rows[2:] == [[name, "0", "0", problem] for name, problem in problems]
+    assert rows[2:] == [[name, "", "", problem] for name, problem in problems]
     results = json.loads((tmp_path / "marks.json").read_text())["submissions"]
-    assert [(result["name"], result["problem"]) for result in results] == problems
+    assert [(result["name"], result["problem"]) for result in results if result["score"] is None] == problems
 
 
 @pytest.mark.long
@@ -123,7 +123,7 @@ def test_rpyc_and_msgpack_are_available(tests: Path, tmp_path: Path) -> None:
 @pytest.mark.long
 def test_python_option_replaces_our_packages(tests: Path, tmp_path: Path, python: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master.py": "import rpyc\n" + CORRECT})
-    assert scores(tests, "--submissions", ann, "--python", python) == {"ann": 0}
+    assert scores(tests, "--submissions", ann, "--python", python) == {"ann": None}
 
 
 @pytest.mark.long
@@ -164,9 +164,8 @@ def test_python_option(tests: Path, tmp_path: Path, python: Path) -> None:
     found = marks(tests, "--submissions", *submissions, "--python", python)
     assert {name: one["score"] for name, one in found.items()} == {"plain": 1, "executable": 1, "shell": 1}
     found = marks(tests, "--submissions", *submissions)
-    assert {name: one["score"] for name, one in found.items()} == {"plain": 0, "executable": 0, "shell": 0}
-    notes = found["plain"]["tests"][0]["notes"]
-    assert "End of stderr: ModuleNotFoundError: No module named 'coursework'" in notes[-1]
+    assert {name: one["score"] for name, one in found.items()} == dict.fromkeys(("plain", "executable", "shell"))
+    assert "End of stderr: ModuleNotFoundError: No module named 'coursework'" in found["plain"]["problem"]
 
 
 def test_missing_python(tests: Path) -> None:
@@ -233,12 +232,11 @@ UNUSABLE_ARCHIVES = {
     ],
     ids=["default", "command"],
 )
-def test_unusable_archive_keeps_status_0(
+def test_unusable_archive_is_an_error(
     tests: Path, tmp_path: Path, options: tuple[str, ...], other: dict[str, bytes]
 ) -> None:
     folder = hand_in(tmp_path / "in", UNUSABLE_ARCHIVES | other)
     done = grade(tests, "--submissions", *folder.iterdir(), *options, "--json", "-")
     report = json.loads(done.stdout)
-    assert (done.returncode, report["problems"], len(report["submissions"])) == (0, [], 6)
-    entries = [f"  {result['name']}: {result['problem']}" for result in report["submissions"]]
-    assert done.stderr.partition("Needs your attention:\n")[2].splitlines() == entries
+    assert (done.returncode, len(report["problems"])) == (2, 6)
+    assert [result["score"] for result in report["submissions"]] == [None] * 6

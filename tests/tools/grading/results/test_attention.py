@@ -11,7 +11,7 @@ from support.grades import CORRECT, SCRIPT, grade, hand_in
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
-from tools.grading.results.attention import concerns
+from tools.grading.results.attention import concerns, doubt
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.sandbox import RunResult
 
@@ -67,6 +67,28 @@ def test_expected_output_with_unknown_suffix(tmp_path: Path) -> None:
     attention = done.stdout.partition("Needs your attention:\n")[2].splitlines()
     assert done.returncode == 0
     assert [line.partition(": not used")[0] for line in attention] == [f"  {tests}/one.exp", f"  {tests}/one.txt.sol"]
+
+
+MISSING = b"Traceback (most recent call last):\nModuleNotFoundError: No module named 'course'\n"
+WRONG = cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1)
+
+
+@pytest.mark.parametrize("settings", [{}, {"check": "guarantees"}])
+@pytest.mark.parametrize(
+    ("run", "is_doubtful"),
+    [
+        (RunResult(b"", MISSING, "ended", 1), True),
+        (RunResult(b"starting\n", MISSING, "time", cut_off=True), True),
+        (RunResult(b"", b"./master: 2: ruby: not found\n", "ended", 127), True),
+        (RunResult(b"", b"OSError: [Errno 101] Network is unreachable\n", "ended", 1), True),
+        (RunResult(b"", b"SyntaxError: invalid syntax\n", "ended", 1), False),
+        (RunResult(WRONG, MISSING, "ended"), False),
+        (RunResult(cases.CORRECT, MISSING, "ended"), False),
+    ],
+    ids=["package", "package of a server", "program", "network", "own bug", "wrong anyway", "correct anyway"],
+)
+def test_setup_withholds_the_mark(run: RunResult, is_doubtful: bool, settings: dict[str, str]) -> None:
+    assert bool(doubt(Submission("ann"), [assess(run, **settings)[0]])) == is_doubtful
 
 
 @pytest.mark.parametrize("starved", [False, True])

@@ -82,16 +82,48 @@ def test_moodle_round_trip(tests: Path) -> None:
     [
         (CANVAS, None, r"--column; it has 'Quiz \(70\)' and 'Store \(71\)'"),
         (CANVAS, "Current Score", "choose one assignment"),
+        ("Student,ID,Final Grade 2 (7)\nPoints Possible,,5\n", None, "Canvas would not import 'Final Grade 2'"),
+        ("Student,ID,Quiz (6),Final Grade (7)\nPoints Possible,,5,5\n", None, "choose one assignment"),
         ("Student,ID\n", None, "it has no assignment"),
         ("Identifier,Grade,Scale\n", None, "must be graded in points"),
         ("Identifier,Grade,Grade,Maximum Grade\n", None, "2 columns named Grade"),
         ("submission,name\n", None, "needs a Canvas gradebook"),
     ],
-    ids=["several", "unknown", "none", "scale", "twice", "plain"],
+    ids=["several", "unknown", "reserved", "one reserved", "none", "scale", "twice", "plain"],
 )
 def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
     with pytest.raises(RosterError, match=message):
         Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), 1, column)
+
+
+def entered(folder: Path, export: str | bytes) -> tuple[str, list[str]]:
+    """Give everyone full marks. Return the upload, and why each cell was left unchanged."""
+    roster = read_roster(hand_in(folder, {"in.csv": export}) / "in.csv")
+    gradebook = Gradebook(roster, 1)
+    reasons = [gradebook.enter(student, 1) for student in roster.students()]
+    return gradebook.to_text(), reasons
+
+
+def test_upload_has_the_form_that_canvas_reads(tmp_path: Path) -> None:
+    header = "Student,ID,Store (7),Labs Final Score (2027),Override Score (2027)\nPoints Possible,,5,(read only),\n"
+    export = f"Spring term\n\n{header}\nAnn,1\n".replace(",", "\t").encode("utf-16")
+    assert entered(tmp_path, export) == (f"{header}Ann,1,5.00,,\n", [""])
+
+
+def test_locked_moodle_grade(tmp_path: Path) -> None:
+    export = "Identifier,Grade,Maximum grade,Grade can be changed\nParticipant 1,{},5,Yes\nParticipant 2,3,5,No\n"
+    upload, reasons = entered(tmp_path, export.format(""))
+    assert (upload, [*map(bool, reasons)]) == (export.format("5.00"), [False, True])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("files", "options"), [({}, ["--only", "one"]), ({"two.txt": "gett 5 a\n"}, [])])
+def test_gradebook_needs_the_whole_suite(tests: Path, tmp_path: Path, files: dict, options: list[str]) -> None:
+    hand_in(tmp_path, {"in.csv": "Student,ID,Store (7)\nPoints Possible,,5\nann,1,\n", "ann.py": CORRECT})
+    options = [*options, "--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv"]
+    done = grade(hand_in(tests, files), "--submissions", tmp_path / "ann.py", *options)
+    assert done.returncode == 2 and "needs the whole suite" in done.stderr
+    assert not (tmp_path / "out.csv").exists()
 
 
 def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
@@ -142,8 +174,7 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
     assert bool(gradebook.problem) == (half is None)
     if half:
         gradebook.enter(*roster.students(), 4)
-        gradebook.write(path)
-        assert path.read_text() == templates[platform].format(grade=half, maximum=maximum)
+        assert gradebook.to_text() == templates[platform].format(grade=half, maximum=maximum)
 
 
 @pytest.mark.long

@@ -17,7 +17,7 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.results.scoring import CaseResult, result_of
 
 PEOPLE = {  # with their spelling in a Canvas download
     "Ann Lee": "annlee",
@@ -100,10 +100,10 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     for submission in sheet.submissions:
         work = int((submission.origin / "master.py").read_text()) if submission.origin else 0
         cases = (CaseResult(test, 1, (Mark(False, work, LINES),), 0),) if work else ()
-        results.append(SubmissionResult(submission.name, cases, submission.problem))
-    students = [result for result in sheet.fill(results) if result.login]
+        results.append(result_of(submission, cases, [test]))
+    students = [result for result in sheet.fill(enumerate(results)) if result.login]
     sheet.enter_into(gradebook)
-    gradebook.write(folder / "upload.csv")
+    (folder / "upload.csv").write_text(gradebook.to_text())
     unchanged = [line for line in sheet.attention() if line.endswith("(gradebook unchanged)")]
     listed = {one.id: any(line.startswith(f"{one.title}: ") for line in unchanged) for one in students}
     return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
