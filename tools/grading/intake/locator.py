@@ -24,7 +24,7 @@ from formats.text import listed
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running.folders import student_entries, visible_entries
-from tools.grading.running.view import shebang
+from tools.grading.running.software import shebang
 
 PROGRAMS = ("master", "master.py")
 """The default programs, in order of preference."""

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from tools.grading.running import folders
-from tools.grading.running.view import shebang
+from tools.grading.running.software import shebang
 
 _APPLE_DOUBLE = b"\0\5\x16\7"
 

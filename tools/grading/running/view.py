@@ -26,7 +26,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tools.grading.running import software
-from tools.grading.running.software import shebang as shebang
 
 TEMPORARY = tuple(os.path.realpath(path) for path in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(path))
 """Programs write here regardless of TMPDIR."""
