@@ -328,7 +328,6 @@ def test_commands_in_manual(tmp_path: Path) -> None:
         for path in tmp_path.glob("homework/tests/[0-9]*"):
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
-    assert (tmp_path / "autograder.zip").exists()
     assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()

@@ -67,8 +67,6 @@ class Case:
     """The file that `allowed` was read from, if any. It is not serialized."""
     overrides_guarantees: bool = field(default=False, compare=False)
     """Whether that file takes the place of `check = "guarantees"`. It is not serialized."""
-    header_warnings: tuple[str, ...] = field(default=(), compare=False)
-    """One for each `#:` line that has no effect, with the file's name. They are not serialized."""
 
     @cached_property
     def values(self) -> frozenset[bytes]:
