@@ -10,47 +10,41 @@ const CONTROLS = "a, button, label, summary, [role=button], [type=checkbox], [ty
 
 let first = null; // the latest press that was not ignored, as {x, y, timeStamp, target}
 let isIgnored = false;
-let isMouse = true;
 
 /** Returns whether the latest press is a second half. Code that acts on `pointerup` instead of `click` must ask. */
 export const isSecondClick = () => isIgnored;
 
-/** Returns whether a press belongs to the first one. For a mouse, `detail` is the system's count of clicks. That follows
- *  the user's double-click speed, but starts again if the hand slips, and goes on for as long as the user clicks. */
-function continuesFirst({ x, y, timeStamp, detail }) {
-  const slip = Math.hypot(x - first.x, y - first.y);
-  const isSoon = timeStamp - first.timeStamp <= DOUBLE_CLICK_MS;
-  if (!isMouse) return isSoon && slip <= DOUBLE_TAP_RADIUS;
-  if (detail === 1) return isSoon && slip > 0 && slip <= DOUBLE_CLICK_RADIUS;
-  return isSoon || detail === 2;
+const mayRepeat = ({ target }) => target.closest("[data-repeats]")?.contains(first?.target ?? null);
+
+/** Time and place decide. The browser's own count of clicks starts again if the hand slips, and a tap may have none. */
+function onPointerDown(press) {
+  const { x, y, timeStamp, target, button, pointerType } = press;
+  const radius = pointerType === "mouse" ? DOUBLE_CLICK_RADIUS : DOUBLE_TAP_RADIUS;
+  const isClose =
+    first !== null && timeStamp - first.timeStamp <= DOUBLE_CLICK_MS && Math.hypot(x - first.x, y - first.y) <= radius;
+  isIgnored = button === 0 && isClose && !mayRepeat(press);
+  if (!isIgnored) first = button === 0 ? { x, y, timeStamp, target } : null;
 }
 
-function onPress(press) {
-  const { x, y, timeStamp, target, button } = press;
-  const mayRepeat = target.closest("[data-repeats]")?.contains(first?.target ?? null);
-  isIgnored = button === 0 && first !== null && !mayRepeat && continuesFirst(press);
-  if (!isIgnored) first = button === 0 ? { x, y, timeStamp, target } : null;
+function onMouseDown(press) {
+  isIgnored ||= press.detail === 2 && !mayRepeat(press); // the user has set a slower double click
+  const selectsWord = press.target === first?.target && !press.target.closest(CONTROLS);
+  if (isIgnored && !selectsWord) press.preventDefault(); // it would move the focus
+}
+
+function onClick(click) {
+  if (!isIgnored || click.detail === 0) return; // a key's click has no count
+  click.preventDefault();
+  click.stopImmediatePropagation();
 }
 
 /** Starts to ignore second halves, throughout the page. */
 export function guardDoubleClicks() {
-  const listen = (type, listener) => addEventListener(type, listener, true);
-  listen("pointerdown", (event) => {
-    isMouse = event.pointerType === "mouse";
-    isIgnored = false;
-    if (!isMouse) onPress(event);
-  });
-  listen("pointercancel", () => {
-    first = null; // the finger has scrolled
-  });
-  listen("mousedown", (event) => {
-    if (isMouse) onPress(event); // only this event has the count
-    const selectsWord = event.target === first?.target && !event.target.closest(CONTROLS);
-    if (isIgnored && !selectsWord) event.preventDefault(); // it would move the focus
-  });
-  listen("click", (event) => {
-    if (!isIgnored || event.detail === 0) return; // a key's click has no count
-    event.preventDefault();
-    event.stopImmediatePropagation();
-  });
+  const onScroll = () => {
+    first = null;
+  };
+  addEventListener("pointerdown", onPointerDown, true);
+  addEventListener("pointercancel", onScroll, true); // a finger that scrolls
+  addEventListener("mousedown", onMouseDown, true);
+  addEventListener("click", onClick, true);
 }
