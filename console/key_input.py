@@ -21,6 +21,11 @@ from prompt_toolkit.keys import Keys
 
 from console.terminal import pending_bytes, wait_for_debugger
 
+PASTE_START, PASTE_END = "\x1b[200~", "\x1b[201~"
+
+MAX_TYPED_KEYS = 100
+"""A longer run of waiting text is delivered as a paste. For each single key, the editor would copy the whole line."""
+
 
 class KeyInput(Vt100Input):
     """Terminal input that drops unknown control sequences, and preserves a Ctrl-D sent before the first prompt.
@@ -31,6 +36,7 @@ class KeyInput(Vt100Input):
 
     def __init__(self, stdin: TextIO) -> None:
         super().__init__(stdin)
+        self.stdin_reader = _PasteReader(self.fileno())
         self.canonical_bytes = 0
         """How many of the unread bytes arrived in canonical mode."""
         self._waiting: deque[KeyPress] = deque()
@@ -70,10 +76,14 @@ class KeyInput(Vt100Input):
         waiting = self._waiting
         if not waiting:  # Later keys stay in the terminal, where Ctrl-C discards them.
             waiting += self._without_unknown_sequences(self._read_terminal())
-        keys = []
+        text: list[str] = []
         while waiting and _is_text(waiting[0]):
-            keys.append(waiting.popleft())
-        return keys or self._pop_key()
+            text.append(waiting.popleft().key)
+            if not waiting and len(text) > MAX_TYPED_KEYS and pending_bytes():
+                waiting += self._without_unknown_sequences(self._read_terminal())
+        if len(text) > MAX_TYPED_KEYS:
+            return [KeyPress(Keys.BracketedPaste, "".join(text))]
+        return [*map(KeyPress, text)] or self._pop_key()
 
     @property
     def has_keys(self) -> bool:
@@ -99,7 +109,7 @@ class KeyInput(Vt100Input):
         self._waiting.clear()
         self._pastes, self._is_in_sequence = [], False
         self.vt100_parser.reset()
-        self.stdin_reader = PosixStdinReader(self.fileno())  # The old one may hold half a UTF-8 character.
+        self.stdin_reader = _PasteReader(self.fileno())  # The old one may hold half a UTF-8 character.
 
     def _fill(self) -> bool:
         """Read from the terminal until a key is waiting. Return False if none has been typed."""
@@ -145,6 +155,27 @@ class KeyInput(Vt100Input):
                 self._is_in_sequence = False
                 kept.append(key)
         return kept
+
+
+class _PasteReader(PosixStdinReader):
+    """Returns the rest of a bracketed paste at once. prompt_toolkit's parser would search all of it after each read."""
+
+    def __init__(self, fd: int) -> None:
+        super().__init__(fd)
+        self._paste: list[str] | None = None  # what has been held back, while a paste is arriving
+        self._tail = ""  # the end of the last read, which may be the start of a mark
+
+    def read(self, count: int = 1024) -> str:
+        text = super().read(count)
+        recent = self._tail + text
+        self._tail = recent[1 - len(PASTE_END) :]
+        if self._paste is not None:
+            self._paste.append(text)
+            if PASTE_END not in recent:
+                return ""
+            text = "".join(self._paste)
+        self._paste = [] if recent.rfind(PASTE_START) > recent.rfind(PASTE_END) else None
+        return text
 
 
 def _is_text(key: KeyPress) -> bool:
