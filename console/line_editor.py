@@ -80,6 +80,7 @@ class LineEditor:
         output = create_output(screen)
         if isinstance(output, Vt100_Output):
             output.enable_cpr = False  # cursor position reports would mix with typeahead
+            output.disable_bracketed_paste = lambda: None  # type: ignore[method-assign]  # it outlasts a line
         assert isinstance(sys.stdin, io.TextIOWrapper)
         sys.stdin.reconfigure(encoding="utf-8", errors="surrogateescape")
         self.input = KeyInput(sys.stdin)

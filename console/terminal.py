@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from console.foreground import is_in_foreground
+from formats.text import PASTE_OFF, PASTE_ON
 from rpc import debugging
 
 ERASE_LINE = "\r\x1b[K"
@@ -128,3 +129,31 @@ def cbreak_mode(resumed: Callable[[], None] | None = None) -> Iterator[None]:
         signal.signal(signal.SIGCONT, handler)
         with suppress(termios.error):
             termios.tcsetattr(0, termios.TCSADRAIN, saved)
+
+
+@contextmanager
+def bracketed_paste(fd: int, resumed: Callable[[], None]) -> Iterator[None]:
+    """Have the terminal mark pasted text in this block, so that its tabs don't act as keys.
+
+    SIGTSTP (Ctrl-Z) and SIGQUIT give the terminal back to a program that may not expect the marks, so they end this
+    mode. `fg` restores it, and then calls *resumed*.
+    """
+
+    def leave(signum: int, _: object) -> None:
+        draw(fd, PASTE_OFF)
+        signal.signal(signum, signal.SIG_DFL)
+        signal.raise_signal(signum)
+        signal.signal(signum, leave)
+        draw(fd, PASTE_ON)
+        resumed()
+
+    signals = [signum for signum in (signal.SIGTSTP, signal.SIGQUIT) if signal.getsignal(signum) == signal.SIG_DFL]
+    try:
+        for signum in signals:
+            signal.signal(signum, leave)
+        draw(fd, PASTE_ON)
+        yield
+    finally:
+        draw(fd, PASTE_OFF)
+        for signum in signals:
+            signal.signal(signum, signal.SIG_DFL)

@@ -15,7 +15,7 @@ from control.script_reader import ScriptStep
 from formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Value
 from formats.output import printed
 from formats.text import is_blank_or_comment, stripped, visible
-from rpc import tracing
+from rpc import tracing, transport
 
 if TYPE_CHECKING:
     from control.explain import SessionTracker
@@ -141,13 +141,15 @@ class TrackedOutput(TextOutput):
         super().fail(text, message, uncertain)
 
     def _track_failure(self, uncertain: Exception | None) -> None:
-        """Track an uncertain put or a failed stabilize, which may have changed the stores anyway."""
+        """Track a failed command that may have taken effect anyway."""
         if self._step is None or self._step.command is None:
             return
         if isinstance(uncertain, UncertainPutError):
             self.tracker.uncertain(self._step.command, uncertain.timestamp, self._step.where)
         elif self._step.command.name == "stabilize":
             self.tracker.stabilized(is_complete=False)
+        elif isinstance(uncertain, transport.CallInterruptedError):
+            self.tracker.interrupted(self._step.command, self._step.where)
 
     def died(self, node_id: int, text: str, message: str) -> None:
         self.tracker.died(node_id)
@@ -161,12 +163,18 @@ class PromptOutput(TrackedOutput):
     the user asks. This takes up to half a second if a server is unresponsive.
     """
 
-    def __init__(self, tracker: SessionTracker, until_interrupted: Callable[[Iterable[str]], Iterable[str]]) -> None:
+    def __init__(
+        self,
+        tracker: SessionTracker,
+        until_interrupted: Callable[[Iterable[str]], Iterable[str]],
+        gossip_state: Callable[[], str],
+    ) -> None:
         """Create the output. Answers for a terminal pass through *until_interrupted*, which may drop their end."""
         from control.explain import Explanations  # scripts start faster without it
 
         super().__init__(tracker)
         self._until_interrupted = until_interrupted
+        self._gossip_state = gossip_state
         self.explanations = Explanations()
         self._unexplained: tuple[str, Command, list[str], Value | NoValue | None] | None = None
 
@@ -198,4 +206,4 @@ class PromptOutput(TrackedOutput):
                 reasons = self.tracker.why(command, where)
             elif isinstance(outcome, Value):
                 reasons += self.tracker.conflicts(command.key, outcome, where)
-            self.explanations.add(where, command, reasons, outcome)
+            self.explanations.add(where, command, reasons, outcome, self._gossip_state())

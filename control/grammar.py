@@ -91,7 +91,10 @@ class Inspection(NamedTuple):
         return self.name in ("status", "versions")
 
 
-INTERACTIVE_COMMANDS = ("help", "status", "versions", "why", "run", "step", "report", "reset", "exit", "quit")
+INTERACTIVE_COMMANDS = (
+    *("help", "status", "versions", "why", "run", "step"),
+    *("pauseGossip", "resumeGossip", "report", "reset", "exit", "quit"),
+)
 """The interactive commands. They are unknown in a script."""
 
 PROMPT_ARGUMENTS = {

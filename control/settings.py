@@ -89,6 +89,8 @@ class Settings(NamedTuple):
     data_directory: Path | None
     """None if the stores are temporary."""
     gossip_interval: float
+    is_gossip_explicit: bool
+    """Whether --gossip-interval was given. Gossip is then never held back for a script."""
     fsync: str
     timeout: float
     is_timeout_explicit: bool
@@ -139,6 +141,7 @@ def make_settings(arguments: Arguments, interactive: bool) -> Settings:
     return Settings(
         data_directory=arguments.data_dir and absolute(arguments.data_dir),
         gossip_interval=arguments.gossip_interval,
+        is_gossip_explicit=arguments.is_given("gossip_interval"),
         fsync=arguments.fsync,
         timeout=arguments.timeout,
         is_timeout_explicit=arguments.is_given("timeout"),

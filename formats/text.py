@@ -261,6 +261,9 @@ def _skip_whitespace(line: bytes, position: int) -> int:
 
 _UNSAFE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
 
+PASTE_ON, PASTE_OFF = "\x1b[?2004h", "\x1b[?2004l"
+"""These switch a terminal's bracketed paste, which the master's prompt needs and pdb doesn't understand."""
+
 SHOWN_BYTES = 200
 """How much of a key or value `shown` displays by default."""
 

@@ -248,16 +248,16 @@ class SocketStream(Stream):  # type: ignore[misc]
         return bool(events) and timeout != 0 and self._await_bytes_while_deferred(timeout)
 
     def _await_bytes_while_deferred(self, timeout: float | None) -> bool:
-        """Keep waiting despite a pending interrupt. Raises CallInterruptedError as soon as it is not deferred."""
+        """Keep waiting while an interrupt is deferred, or if it has been cleared. Raises CallInterruptedError."""
         poller = select.poll()
         poller.register(self._open(), select.POLLIN)
         end = math.inf if timeout is None else time.monotonic() + timeout
-        while _is_deferred():
+        while True:
+            check_interrupt()
             if (remaining := end - time.monotonic()) <= 0:
                 return False
             if poller.poll(min(remaining, DEFERRED_POLL_SECONDS) * 1000):
                 return True
-        raise CallInterruptedError
 
     def _receive(self, count: int) -> None:
         """Append what has arrived to the buffer. *count* is the number of bytes still needed."""

@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager
 from functools import cache
 from typing import Any, TextIO
 
+from formats.text import PASTE_OFF, PASTE_ON
 from rpc import tagged_output
 
 
@@ -36,9 +37,12 @@ class TerminalPdb(pdb.Pdb):
             cooked[tty.IFLAG] |= termios.ICRNL
             cooked[tty.LFLAG] |= termios.ICANON | termios.ECHO
             termios.tcsetattr(self.stdin, termios.TCSADRAIN, cooked)
+            has_line_editor = not mode[tty.LFLAG] & termios.ICANON  # which also has the terminal mark pasted text
+            print(PASTE_OFF * has_line_editor, end="", file=self.stdout, flush=True)
             try:
                 super().interaction(*arguments, **options)
             finally:
+                print(PASTE_ON * has_line_editor, end="", file=self.stdout, flush=True)
                 termios.tcsetattr(self.stdin, termios.TCSADRAIN, mode)
         if self.quitting:  # pdb's own exception would end only one call or thread
             os.kill(os.getpid(), signal.SIGTERM)

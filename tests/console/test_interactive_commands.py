@@ -27,6 +27,7 @@ from tools.report.builder import build_timeline
 pytestmark = pytest.mark.long
 
 STEP_QUESTION = "s: status, w: why, Enter runs it, Esc pauses"
+HELD = "(gossip is held until the script ends; resumeGossip starts it)"
 PAUSED = "(paused before line {}; step or run without a FILE continues)"
 RESET_NOTICE = "(the cluster has been reset)"
 ESCAPE, ARROW = "\x1b", "\x1b[A"
@@ -159,10 +160,11 @@ def test_ctrl_c_pauses_run(tmp_path: Path) -> None:
         terminal.until_shown("Ctrl-C gives up")
         terminal.type(CTRL_C)
         terminal.until_prompt(5)
-        assert terminal.lines[-4:-1] == [
+        assert terminal.lines[-5:-1] == [
             f"error: {script}: line 1: get: gave up waiting",
             "  2 > nonsense",
             PAUSED.format(2),
+            HELD,
         ]
         os.kill(pid, signal.SIGCONT)
         assert terminal.do("get 5 k") == ["k:v"]
@@ -201,7 +203,7 @@ def test_paused_notice_with_data_dir(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--data-dir", str(tmp_path / "data")) as terminal:
         terminal.do("joinServer 0")
         notice = terminal.do(f"step {script}")
-        assert notice[-1] == "(reset keeps their data; to start afresh, exit and use another --data-dir)"
+        assert notice[-2] == "(reset keeps their data; to start afresh, exit and use another --data-dir)"
         assert max(map(len, notice)) < 80
 
 
@@ -216,6 +218,7 @@ def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, 
             "(paused before line 1; this script starts its own servers, but some exist)",
             "(step without a FILE uses the existing servers)",
             "(to start afresh, type reset and then step FILE again)",
+            HELD,
         ]
         assert terminal.do("reset") == [RESET_NOTICE]
         assert terminal.do(f"run {script}") == first
@@ -245,7 +248,7 @@ def test_step_waits_for_enter(tmp_path: Path, term: str) -> None:
         terminal.until(lambda: terminal.line == STEP_QUESTION, "the question")
         terminal.type(ESCAPE)
         terminal.until_prompt(2)
-        assert terminal.lines[-2] == PAUSED.format(5)
+        assert terminal.lines[-3:-1] == [PAUSED.format(5), HELD]
         assert not any("unknown command" in line or "# Play:" in line for line in terminal.lines)
         if term != "dumb":
             assert not any("Enter runs it" in line for line in terminal.lines)

@@ -242,3 +242,24 @@ def test_ctrl_c_stops_a_listing(tmp_path: Path) -> None:
             terminal.until_prompt()
             assert terminal.raw.count(b"key") < keys / 2
             assert terminal.lines[-2] == "(the rest of the output was dropped)"
+
+
+@pytest.mark.long
+def test_why_names_an_interrupted_put(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--timeout=86400", "--gossip-interval=0") as terminal:
+        start_cluster(terminal)
+        terminal.do("stabilize")
+        pid = freeze(terminal, "client 5")
+        terminal.type("put 5 k newer\r")
+        terminal.until_shown("Ctrl-C gives up")
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+        os.kill(pid, signal.SIGCONT)
+        for line in ("createConnection 5 1", "breakConnection 5 0"):
+            terminal.do(line)
+        assert terminal.do("get 5 k") == ["k:ERR_DEP"]
+        explanation = " ".join(terminal.do("why"))
+        assert "put 5 k newer in line 6" in explanation and "gossip" not in explanation
+        for line in ("put 5 k newest", "get 5 k"):
+            terminal.do(line)
+        assert "line 6" not in " ".join(terminal.do("why"))
