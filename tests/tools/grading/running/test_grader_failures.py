@@ -115,7 +115,9 @@ def test_bug_affects_only_one_submission(
     bob = Submission("bob", command=("echo", cases.CORRECT.decode()))
     submissions, suite = [replace(bob, command=tuple(command)), bob], [cases.case()] * 3
     with Workers(1) as workers:
-        first, second = collect(submissions, Grader(suite, workers, Limits(), explain).grade(submissions), suite)
+        (_, first), (_, second) = collect(
+            submissions, Grader(suite, workers, Limits(), explain).grade(submissions), suite
+        )
     assert (first.cases, second.score) == ((), second.max_score) and "bug in Daadkvs" in first.problem
     assert "Traceback" in capfd.readouterr().err
 
