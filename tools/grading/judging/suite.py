@@ -271,6 +271,8 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     received = clean(b"".join(line + b"\n" for line in lines)).split(b"\n")[:-1] if settings.errors else lines
     parsed, errors = _parse_script(received)
     sent = [parsed[number].line if number in parsed else line for number, line in enumerate(lines, 1)]
+    if cut := [number for number in parsed if sent[number - 1].endswith(b"\x1a")]:
+        raise ExpectationError(f"line {cut[0]} ends in Ctrl-Z, which Daadkvs takes for the end of a file")
     plan = make_plan(b"".join(line + b"\n" for line in sent))
     errors = dict.fromkeys(plan.errors, "it can't be executed") | errors
     if errors and not settings.errors:

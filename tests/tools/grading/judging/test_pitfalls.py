@@ -49,6 +49,11 @@ def test_harmless_colons(script, check, tmp_path):
     assert read(tmp_path, script, check).problems == ()
 
 
+def test_value_that_the_plain_form_would_lose(tmp_path):
+    with pytest.raises(SuiteError, match="line 3 ends in Ctrl-Z"):
+        read(tmp_path, "put 5 a b\x1a \nget 5 a\n", "guarantees")
+
+
 def test_bundled_suites(tmp_path):
     assert read_suite(ASSIGNMENT / "tests").warnings == read_suite(ASSIGNMENT / "durability").warnings == ()
     if warnings := read_suite(copy_command_files(tmp_path)).warnings:
