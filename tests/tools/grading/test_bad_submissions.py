@@ -115,7 +115,7 @@ def test_deep_folder(tests):
     assert_all_pass(tests, "bob")
 
 
-@pytest.mark.parametrize(("member", "score"), [(DEEP, 2), (TOO_LONG, 0)], ids=["deep", "too long"])
+@pytest.mark.parametrize(("member", "score"), [(DEEP, 2), (TOO_LONG, None)], ids=["deep", "too long"])
 def test_bulk_download(member, score, tests):
     bob, cat = (f"{name}_{number}_assignsubmission_file" for number, name in enumerate(("Bob", "Cat"), 1))
     files = {f"{bob}/master": SHELL, f"{bob}/{member}": "", f"{cat}/master": SHELL}

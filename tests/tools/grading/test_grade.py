@@ -314,6 +314,10 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     (tmp_path / "handed-in" / "ann.zip").write_bytes(zipped({"master.py": (PEERS / "right.py").read_text()}))
     variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
     for command in commands:
+        if command.endswith("--init"):  # The examples go on with another suite.
+            assert "\nrereads.py," in (tmp_path / "marks.csv").read_text()  # although Ann was graded again
+            (tmp_path / "marks.csv").unlink()
+            shutil.rmtree(tmp_path / "pages")
         done = subprocess.run(
             launcher + command,
             shell=True,

@@ -78,7 +78,7 @@ def test_other_modes_stay(builds: bool, tmp_path: Path) -> None:
     submission = hand_in(tmp_path / "ann", {"master.py": master, "binary": b"\x7fELF\0"}, executable=False)
     (submission / "soft.sh").symlink_to(outside / "soft.sh")
     (submission / "folder").symlink_to(outside)
-    found = marks(suite(tmp_path, f"ln {outside}/hard.sh ." * builds), "--submissions", submission)
+    found = marks(suite(tmp_path, f"ln {outside}/hard.sh ." * builds), "--submissions", submission, "--no-namespaces")
     assert found["ann"]["score"] == 1, found
     assert not any(os.access(path, os.X_OK) for path in outside.iterdir())
 
