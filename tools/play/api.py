@@ -39,7 +39,6 @@ class PlayApi:
         """Create the API. *summaries* has a line of help for each command."""
         self.script = script
         self._summaries = summaries
-        self._file_name = ""
 
     @property
     def title(self) -> str:
@@ -48,18 +47,17 @@ class PlayApi:
         if exercise := lessons.find_exercise(lines):
             return f"{lessons.catalogue()[exercise.lesson].title} · exercise {exercise.number + 1}"
         lesson = lessons.find_lesson(lines)
-        return lesson.title if lesson else self._file_name or UNTITLED
+        return lesson.title if lesson else self.script.file_name or UNTITLED
 
     def open(self, data: bytes, file_name: str = "", adjusts_gossip: bool = False) -> None:
         """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError.
 
         With *adjusts_gossip*, gossip is switched off for a lesson or an exercise that assumes none.
         """
-        lines = _script_lines(_decode(data))
+        lines = _script_lines(data)
         if adjusts_gossip and lessons.assumes_no_gossip(lines):
             self.script.set_gossip(False)
-        self.script.open(lines)
-        self._file_name = file_name
+        self.script.open(lines, file_name)
 
     def contents(self) -> Json:
         """Return the lessons and commands that the page offers."""
@@ -88,9 +86,11 @@ class PlayApi:
                 else:
                     self.script.insert(lines, _line_count(request.get("after")))
             case "/write":
-                self.script.edit(_script_lines(str(request["text"])), _line_count(request.get("place")))
+                self.script.edit(_script_lines(_encode(request["text"])), _line_count(request.get("place")))
             case "/undo":
                 self.script.undo()
+            case "/redo":
+                self.script.redo()
             case "/go-on":
                 self.script.advance()
             case "/go-back":
@@ -104,15 +104,18 @@ class PlayApi:
             case "/exercise":
                 self.script.open(lessons.catalogue()[request["name"]].exercises[int(request["number"])].setup())
             case "/solution":
-                exercise = lessons.find_exercise(self.script.lines())
-                if exercise is None:
-                    raise InputError("this script is not an exercise")
-                self.script.open(exercise.solution())
+                self._open_solution()
             case "/new":
                 self.open(NEW_SCRIPT)
             case _:
                 return None
         return {}
+
+    def _open_solution(self) -> None:
+        exercise = lessons.find_exercise(self.script.lines())
+        if exercise is None:
+            raise InputError("this script is not an exercise")
+        self.script.open(exercise.solution())
 
     def _describe(self) -> Json:
         """Say whether the script is a lesson or an exercise, and how to present it."""
@@ -136,26 +139,29 @@ def _line_count(field: Any) -> int | None:
     return None if field is None else max(0, int(field))
 
 
-def _decode(data: bytes) -> str:
-    """Decode a script file. Raises NotTextError if that would change a command, since two keys could become one."""
-    data = clean(data)
-    for number, line in enumerate(data.split(b"\n"), 1):
+def _encode(text: str) -> bytes:
+    """Encode a text from the page, replacing any lone surrogates."""
+    return text.encode("utf-8", "replace")
+
+
+def _split(data: bytes) -> list[str]:
+    """Decode the lines of a file or a paste. Raises NotTextError if that would change a command.
+
+    Replacing a command's invalid bytes could turn two keys into one.
+    """
+    lines = clean(data).removesuffix(b"\n").split(b"\n")
+    for number, line in enumerate(lines, 1):
         try:
             line.decode()
         except UnicodeDecodeError:
             if not is_blank_or_comment(line):
                 raise NotTextError(f"line {number} is not valid UTF-8; save the file as UTF-8") from None
-    return data.decode("utf-8", "replace")
+    return [line.decode("utf-8", "replace") for line in lines]
 
 
-def _split(text: str) -> list[str]:
-    """Split text into lines, replacing any lone surrogates."""
-    return text.encode("utf-8", "replace").decode().replace("\r\n", "\n").removesuffix("\n").split("\n")
-
-
-def _script_lines(text: str) -> list[str]:
-    """Split a script into lines. Raises UnsupportedCommandError; a typo is shown at its line instead."""
-    lines = _split(text)
+def _script_lines(data: bytes) -> list[str]:
+    """Split a script into lines. Raises NotTextError or UnsupportedCommandError; a typo is shown at its line."""
+    lines = _split(data)
     for number, line in enumerate(lines, 1):
         with suppress(grammar.CommandError):
             if (command := grammar.parse(line.encode())) is not None:
@@ -164,24 +170,25 @@ def _script_lines(text: str) -> list[str]:
 
 
 def _validate_all(texts: list[str]) -> list[str]:
-    """Validate typed or pasted lines. Raises InputError, which names the line if there are several."""
-    lines = []
-    for number, text in enumerate(texts, 1):
+    """Split typed or pasted texts into lines without surrounding whitespace.
+
+    Raises NotTextError, or InputError, which names the invalid line if there are several lines.
+    """
+    lines = [line.strip(" \t") for text in texts for line in _split(_encode(text))]
+    for number, line in enumerate(lines, 1):
         try:
-            lines.append(_validate(text))
+            _validate(line)
         except (InputError, UnsupportedCommandError) as error:
-            where = f"nothing was run: line {number} of {len(texts)} ({printable(text, 40)}): "
-            raise InputError(f"{where if len(texts) > 1 else ''}{error}") from error
+            where = f"nothing was run: line {number} of {len(lines)} ({printable(line, 40)}): "
+            raise InputError(f"{where if len(lines) > 1 else ''}{error}") from error
     return lines
 
 
-def _validate(text: str) -> str:
-    """Return a typed line without surrounding whitespace. Raises InputError, which keeps typos out of the script."""
-    (line,) = _split(text.strip(" \t\r\n"))
+def _validate(line: str) -> None:
+    """Raise InputError or UnsupportedCommandError for an invalid line, which keeps typos out of the script."""
     try:
         if (command := grammar.parse(line.encode())) is not None:
             command.check_known(where="")
     except grammar.CommandError as error:
         advice = suggest_fix(line.encode())
         raise InputError(f"{error}; {advice}" if advice else f"{error}") from error
-    return line

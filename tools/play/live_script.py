@@ -25,7 +25,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
-from typing import NamedTuple
+from uuid import uuid4
 
 from daadkvs import DaadkvsError, Run
 from protocol.gossip_timer import INTERVAL_SECONDS
@@ -33,6 +33,7 @@ from tools.play import lessons
 from tools.play.live_cluster import Json, LiveCluster
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
+from tools.play.undo_stack import ScriptVersion, Source, UndoStack
 from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
@@ -42,15 +43,6 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 """The states of an entry. A lesson's lines are WAITING until the user continues."""
 
 HEADER = "# Made with daadkvs play"
-
-
-class _Branch(NamedTuple):
-    """What a command at an earlier line has replaced."""
-
-    after: int
-    """How many lines were kept."""
-    removed: list[Json]
-    released: int
 
 
 class LiveScript:
@@ -67,7 +59,8 @@ class LiveScript:
         self._has_gossip_steps = False
         self._changed = threading.Condition()
         self._entries: list[Json] = []
-        self._lesson = OriginalLesson([])
+        self._source = Source("", "", OriginalLesson([]))
+        self._undo_stack = UndoStack()
         self._released = 0
         """How many entries may be executed; the rest are WAITING."""
         self._revision = 1
@@ -76,11 +69,11 @@ class LiveScript:
         """How many clusters have been started."""
         self._replayed = 0
         """How many lines the current cluster executes only to catch up. The page doesn't animate them."""
-        self._opened = 0
-        """How many scripts have been opened."""
+        self._edition = 0
+        """How often the lines have been changed, which includes Undo and Redo."""
         self._is_unsaved = False
-        self._branch: _Branch | None = None
-        """The latest branch, until the script changes again."""
+        self._branch: int | None = None
+        """If the latest change was a command at an earlier line, how many lines it has kept."""
         self._failure = ""
         """Why the cluster has stopped; empty while it runs."""
         self._watchers = 0
@@ -107,6 +100,11 @@ class LiveScript:
         """Whether a page is waiting for updates."""
         return self._watchers > 0
 
+    @property
+    def file_name(self) -> str:
+        """The name of the file that the script was opened from, if any."""
+        return self._source.file_name
+
     def updates(self, seen: int, timeout: float) -> Json:
         """Return what has changed since revision *seen*, waiting up to *timeout* seconds for a change."""
         with self._changed:
@@ -118,9 +116,12 @@ class LiveScript:
                 "age": self._generation,
                 "kept": self._replayed,
                 "trouble": self._failure,
-                "opened": self._opened,
+                "opened": self._source.token,
+                "edition": self._edition,
+                "can_undo": self._undo_stack.can_undo,
+                "can_redo": self._undo_stack.can_redo,
                 "unsaved": self._is_unsaved,
-                "branch": self._branch and self._branch.after,
+                "branch": self._branch,
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
@@ -146,7 +147,7 @@ class LiveScript:
 
     # -- editing ---------------------------------------------------------------------------------------------
 
-    def open(self, lines: Sequence[str]) -> None:
+    def open(self, lines: Sequence[str], file_name: str = "") -> None:
         """Load a script and add a header that says how to run it.
 
         A lesson gets no header, so that its lines have the same numbers as on its page. It stops after its setup.
@@ -156,54 +157,59 @@ class LiveScript:
                 lines = [self._header(), *lines[1:]]
             elif not lessons.is_lesson(lines):
                 lines = [self._header(), *lines]
-            self._lesson = OriginalLesson(lines)
-            self._opened += 1
-            self._is_unsaved, self._branch = False, None
+            self._begin_change()
+            self._source = Source(uuid4().hex, file_name, OriginalLesson(lines))
+            self._is_unsaved = False
             self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
 
     def edit(self, lines: Sequence[str], place: int | None = None) -> None:
         """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended."""
         with self._changed:
             old = self.lines()
+            if place is not None and lessons.is_lesson(lines) and not is_same_lesson(old, lines, self._released):
+                self.open(lines, self.file_name)
+                self._is_unsaved = True
+                return
             if lines != old:
-                self._is_unsaved, self._branch = True, None
-            if place is None or not lessons.is_lesson(lines):
-                if not lessons.is_lesson(old):
-                    self._lesson = OriginalLesson(lines)
-                self._rewrite(lines, len(lines))
-            elif is_same_lesson(old, lines, self._released):
+                self._begin_change()
+            if place is not None and lessons.is_lesson(lines):
                 self._rewrite(lines, stop_after_edit(old, lines, min(place, self._released)))
                 self._replayed = self._released
             else:
-                self.open(lines)
-                self._is_unsaved = True
+                if not lessons.is_lesson(old):
+                    self._source = self._source._replace(lesson=OriginalLesson(lines))
+                self._rewrite(lines, len(lines))
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
         with self._changed:
-            self._is_unsaved = True
-            entries = [_new_entry(line) for line in lines]
-            if after is None or after >= self._released:
-                if lines:
-                    self._branch = None
-                self._splice(self._released, self._released, entries, self._released + len(lines))
+            if after is not None and after < self._released:
+                self._begin_change()
+                self._branch = after
+                self._splice(after, len(self._entries), [*map(_new_entry, lines)], after + len(lines))
             else:
-                self._branch = _Branch(after, _reset(self._entries[after:]), self._released)
-                self._splice(after, len(self._entries), entries, after + len(lines))
+                if lines:
+                    self._begin_change()
+                self._run_next(lines)
 
     def insert_earlier(self, lines: Sequence[str], after: int) -> None:
         """Go back to the first command that follows *after* lines, and execute *lines* ahead of it."""
         with self._changed:
+            self._begin_change()
             self.go_back(lessons.next_command(self.lines(), after))
-            self.insert(lines)
+            self._run_next(lines)
 
     def undo(self) -> None:
-        """Restore the lines that a branch has replaced, and the place in them, unless the script has changed since."""
+        """Return to the script before the latest change, and to the place in it, if there was a change."""
         with self._changed:
-            if branch := self._branch:
-                self._is_unsaved, self._branch = True, None
-                self._splice(branch.after, len(self._entries), branch.removed, branch.released)
-                self._replayed = self._released
+            if self._undo_stack.can_undo:
+                self._restore(self._undo_stack.undo(self._version()))
+
+    def redo(self) -> None:
+        """Reverse the latest `undo`, unless the script has been changed since."""
+        with self._changed:
+            if self._undo_stack.can_redo:
+                self._restore(self._undo_stack.redo(self._version()))
 
     def advance(self) -> None:
         """Execute the next step of a lesson."""
@@ -222,10 +228,7 @@ class LiveScript:
             if gossips == self._gossips:
                 return
             self._gossips = gossips
-            entries, self._entries = _reset(self._entries), []
-            for entry in entries:
-                if entry["plain"].startswith(HEADER):
-                    entry["text"] = entry["plain"] = self._header()
+            entries, self._entries = self._entries_of(self._version()), []
             self._restart(self._released)
             self._splice(0, 0, entries, self._released)
 
@@ -242,8 +245,37 @@ class LiveScript:
             return f"{HEADER}, with gossip, so another run may print something else."
         return f"{HEADER}. To replay it: {self._master} --gossip-interval 0 FILE"
 
+    def _version(self) -> ScriptVersion:
+        origins = [entry["origin"] for entry in self._entries]
+        return ScriptVersion(self._source, self.lines(), origins, self._released, self._is_unsaved)
+
+    def _entries_of(self, version: ScriptVersion) -> list[Json]:
+        """Return new entries for a version, with a header that says whether gossip is on now."""
+        lines = [self._header() if lessons.comment_in(line).startswith(HEADER) else line for line in version.lines]
+        return [*map(_new_entry, lines, version.origins)]
+
+    def _begin_change(self) -> None:
+        """Keep the current version for `undo`. Every change of the lines starts with this."""
+        if self._edition:  # there is no script before the first
+            self._undo_stack.push(self._version())
+        self._edition += 1
+        self._is_unsaved, self._branch = True, None
+
+    def _restore(self, version: ScriptVersion) -> None:
+        self._edition += 1
+        self._source, self._is_unsaved, self._branch = version.source, version.is_unsaved, None
+        self._replace_entries(self._entries_of(version), version.released)
+        self._replayed = self._released
+
+    def _run_next(self, lines: Sequence[str]) -> None:
+        self._splice(self._released, self._released, [*map(_new_entry, lines)], self._released + len(lines))
+
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
-        old, new = _reset(self._entries), [*map(_new_entry, lines, self._lesson.origins(lines))]
+        self._replace_entries([*map(_new_entry, lines, self._source.lesson.origins(lines))], released)
+
+    def _replace_entries(self, new: Sequence[Json], released: int) -> None:
+        """Replace all entries, but keep the results of those at the start that are unchanged."""
+        old = _reset(self._entries)
         shared = 0
         while shared < min(released, len(old)) and new[shared] == old[shared]:
             shared += 1
@@ -330,7 +362,7 @@ class LiveScript:
                 if self._is_replaced(generation):
                     return
                 entry = self._entries[done] if done < self._released else None
-                lesson, executed = self._lesson, self._entries[:done]
+                lesson, executed = self._source.lesson, self._entries[:done]
                 if entry:
                     self._update(entry, {"state": RUNNING})
             # Gossip that came before a line must not be attributed to it.

@@ -8,9 +8,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support.pages import data_of
 from support.playing import INITIAL_LINES, PLAY, SLOW_PUT, PlayProcess, played
 
-from tools.dev.driver import processes, wait_until
+from tools.dev.driver import ROOT, processes, wait_until
 
 
 def test_browser_gets_a_one_time_ticket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,6 +76,19 @@ def test_startup_errors(play: PlayProcess, tmp_path: Path) -> None:
     assert "this is a zip archive" in error(str(tmp_path / "text.docx"))
     (tmp_path / "latin-1.txt").write_bytes(b"# m\xfcde\nput 5 m\xfcde x\nget 5 m\xf6de\n")
     assert error(str(tmp_path / "latin-1.txt")).endswith(": line 2 is not valid UTF-8; save the file as UTF-8\n")
+
+
+@pytest.mark.long
+def test_pages_show_no_path_of_this_machine(tmp_path: Path) -> None:
+    (script := tmp_path / "mine.txt").write_text("joinServer 0\n")
+    (tmp_path / "t").mkdir()
+    with played(tmp_path / "t", str(script)) as play:
+        play.until_done()
+        update, report = play.post("news", seen=0), tmp_path / "report.html"
+        report.write_bytes(play.request("GET", play.post("hello")["report"]).body)
+    assert update["title"] == "mine.txt"
+    for text in (json.dumps(update), report.read_text(), data_of(report)):
+        assert str(tmp_path) not in text and str(ROOT) not in text
 
 
 def test_comments_need_not_be_utf8(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from support.errors import not_running
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
 from tools.dev.driver import processes, run, wait_until
+from tools.play.undo_stack import MAX_UNDO
 from tools.play.write_relations import RECENT_WRITES
 
 
@@ -76,6 +77,63 @@ def test_slow_original_of_a_lesson_is_aborted(play: PlayProcess) -> None:
     play.post("go-back", lines=2)
     play.post("do", lines=["get 10 k"])
     wait_until(lambda: "answer" in play.post("news", seen=0)["entries"]["2"], "the get, before that put has ended", 60)
+
+
+@pytest.mark.long
+def test_undo_and_redo_reach_every_change(play: PlayProcess) -> None:
+    def version() -> tuple[object, ...]:
+        done = [(entry["text"], entry["origin"], entry.get("answer")) for entry in play.until_done()]
+        update = play.post("news", seen=0)
+        return done, play.lines(), update["title"], update["unsaved"]
+
+    versions = [version()]
+    play.request("POST", "/open?mine.txt", b"joinServer 0\njoinClient 10 0\n", Daadkvs_Secret=play.secret)
+    for path, fields in (
+        ("do", {"lines": ["put 10 k a", "put 10 k b"]}),
+        ("do", {"lines": ["get 10 k"], "after": 4}),
+        ("write", {"text": "joinServer 1\n"}),
+        ("exercise", {"name": "4-revival", "number": 0}),
+        ("solution", {}),
+        ("lesson", {"name": "first-steps"}),
+        ("do", {"lines": ["stabilize"], "back_to": 0}),
+    ):
+        versions.append(version())
+        assert play.post(path, **fields) == {}
+    versions.append(version())
+    for path, expected in (("undo", [*versions[-2::-1], versions[0]]), ("redo", [*versions[1:], versions[-1]])):
+        for one in expected:
+            play.post(path)
+            assert version() == one
+
+
+@pytest.mark.long
+def test_undo_is_bounded_and_a_change_ends_redo(play: PlayProcess) -> None:
+    for _ in range(MAX_UNDO + 1):
+        play.post("do", lines=["# note"])
+    for _ in range(MAX_UNDO + 1):
+        play.post("undo")
+    assert play.lines()[INITIAL_LINES:] == ["# note"]
+    play.do("# other")
+    play.post("redo")
+    assert play.lines()[INITIAL_LINES:] == ["# note", "# other"]
+
+
+@pytest.mark.long
+def test_gossip_is_no_change_of_the_script(play: PlayProcess) -> None:
+    play.do("# note")
+    play.post("gossip", on=True)
+    play.post("undo")
+    header, *lines = play.lines()
+    assert "with gossip" in header and "# note" not in lines
+
+
+@pytest.mark.long
+def test_every_line_ending_splits_pastes_and_edits(play: PlayProcess) -> None:
+    text, lines = "# one\r# two\r\n# three\x0b3\n# four\r", ["# one", "# two", "# three\x0b3", "# four"]
+    play.do(text)
+    assert play.lines()[INITIAL_LINES:] == lines
+    play.post("write", text=text)
+    assert play.lines() == lines
 
 
 @pytest.mark.long

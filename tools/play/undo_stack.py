@@ -1,0 +1,63 @@
+"""The earlier and the undone versions of the script, for Undo and Redo."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import NamedTuple
+
+from tools.play.original_lesson import OriginalLesson
+
+MAX_UNDO = 200
+
+
+class Source(NamedTuple):
+    """Where a script came from. Its versions share this until another script is opened."""
+
+    token: str
+    """Identifies one opening of a script, also among different runs of play."""
+    file_name: str
+    lesson: OriginalLesson
+
+
+class ScriptVersion(NamedTuple):
+    """A script without its results, which a replay computes again."""
+
+    source: Source
+    lines: list[str]
+    origins: list[int | None]
+    released: int
+    """How many of the lines run. The others wait."""
+    is_unsaved: bool
+
+
+class UndoStack:
+    """Keeps the latest `MAX_UNDO` versions. The caller holds the current one."""
+
+    def __init__(self) -> None:
+        self._earlier: deque[ScriptVersion] = deque(maxlen=MAX_UNDO)
+        self._undone: list[ScriptVersion] = []
+
+    @property
+    def can_undo(self) -> bool:
+        """Whether there is an earlier version."""
+        return bool(self._earlier)
+
+    @property
+    def can_redo(self) -> bool:
+        """Whether a version has been undone since the last change."""
+        return bool(self._undone)
+
+    def push(self, replaced: ScriptVersion) -> None:
+        """Keep the version that a change replaces, and forget those that were undone."""
+        self._earlier.append(replaced)
+        self._undone.clear()
+
+    def undo(self, current: ScriptVersion) -> ScriptVersion:
+        """Exchange the current version for the one before it. Requires `can_undo`."""
+        self._undone.append(current)
+        return self._earlier.pop()
+
+    def redo(self, current: ScriptVersion) -> ScriptVersion:
+        """Exchange the current version for the one that was undone last. Requires `can_redo`."""
+        self._earlier.append(current)
+        return self._undone.pop()
