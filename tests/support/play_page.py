@@ -8,17 +8,19 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
+from support.clicks import EVENT_CLOCK
 from support.playing import PlayProcess
 from tools.dev.driver import LIMIT_SECONDS
 from tools.play.lessons import catalogue
 
 LECTURE = {"width": 1280, "height": 800}
 LAPTOP = {"width": 1366, "height": 768}
+LOW_LAPTOP = {"width": 1366, "height": 650}
 PHONE = {"width": 390, "height": 780}
 
-UNDO = "#notice button:text('Undo')"
+BRANCH_UNDO = "#notice button:text('Undo')"
 
-OVERLAPS = """() => {
+OVERLAPS = """(allowsLines) => {
     const all = (selector) => [...document.querySelectorAll(selector)];
     const boxes = (selector) => all(selector).map((node) => [node.textContent, node.getBoundingClientRect()]);
     const covers = (box, {x, y}) => box.left < x && x < box.right && box.top < y && y < box.bottom;
@@ -35,9 +37,9 @@ OVERLAPS = """() => {
     const fills = (shape, spot) => shape.isPointInFill(spot.matrixTransform(shape.getScreenCTM().inverse()));
     const covering = all(".message rect").filter((shape) => bodies.some((spot) => fills(shape, spot)));
     const messages = [...covering.map(({parentNode}) => parentNode.textContent), ...hit(".message text", bodies)];
-    return [...touching, ...hit(".labels text", [...lines, ...bodies]), ...messages];
+    return [...touching, ...hit(".labels text", allowsLines ? bodies : [...lines, ...bodies]), ...messages];
 }"""
-"""A script that returns the labels and messages that touch something else."""
+"""A script that returns the labels and messages that touch something else. With true, lines may cross labels."""
 
 
 @contextmanager
@@ -49,6 +51,7 @@ def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
         messages: list[str] = []
         page.on("console", lambda message: messages.append(message.text))
         page.on("pageerror", lambda error: messages.append(str(error)))
+        page.add_init_script(EVENT_CLOCK)
         page.goto(address)
         page.select_option("#speed", "4")
         yield page
@@ -163,7 +166,6 @@ def skip_steps(page: Any, play: PlayProcess, name: str, count: int) -> None:
         play.post("go-on")
     line = len(play.until_done())
     page.reload()
-    page.select_option("#speed", "4")
     shown(page, line)
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from support.pages import wait_for_frame
-from support.play_page import UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
+from support.play_page import BRANCH_UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
 from tools.dev.driver import wait_until
 from tools.play.live_script import DONE, HEADER, WAITING
@@ -85,12 +85,14 @@ class PlayWalk:
         self.reload()
         self.script = self.settle()
         self.is_lesson = bool(self.script.waiting)
-        self.before_branch: Script | None = None
+        self.has_branched = False
+        self.earlier: list[Script] = []
+        self.undone: list[Script] = []
 
     def walk(self, count: int, has_slow_command: bool) -> None:
         actions = [self.reload, self.reopen, self.other_tab, self.leave_editor, self.escape, self.paste_a_typo]
-        actions += [self.type_or_paste, self.edit, self.undo, self.use_fields, self.move_client, self.click_link] * 2
-        actions += [self.use_control, self.animate, self.select_line, self.use_button] * 3
+        actions += [self.type_or_paste, self.edit, self.use_fields, self.move_client, self.click_link] * 2
+        actions += [self.use_control, self.animate, self.select_line, self.use_button, self.undo, self.redo] * 3
         actions += [self.press_keys] * (8 if self.is_lesson else 2)
         actions += [self.repeat_lines] * (4 if self.is_lesson else 0)
         chosen = self.rng.choices(actions, k=count)
@@ -104,7 +106,13 @@ class PlayWalk:
         print(action.__name__)  # pytest shows the walk if it fails
         action()
         assert self.settle() == self.script, "the script or the place has changed"
-        assert self.page.is_visible(UNDO) == bool(self.before_branch), "Undo lasts until the script changes"
+        assert self.page.is_visible(BRANCH_UNDO) == self.has_branched, "the notice lasts until the script changes"
+        assert self.page.is_enabled("#redo") == bool(self.undone), "Redo lasts until the script changes"
+
+    def change(self, script: Script, is_branch: bool = False) -> None:
+        """Expect a new version of the script."""
+        self.earlier.append(self.script)
+        self.script, self.undone, self.has_branched = script, [], is_branch
 
     # -- observing and pointing ------------------------------------------------------------------------------
 
@@ -179,7 +187,7 @@ class PlayWalk:
         before, caption = self.script, self.lesson_page()
         step = self.page.inner_text("#topic").split(" · ")[:2]
         act()
-        after = self.script = self.settle()
+        after = self.settle()
         if not expected and after == before:
             return []
         kept = int(selected) if selected else len(before.done)
@@ -188,7 +196,7 @@ class PlayWalk:
             kept += 1
         assert after.done[:kept] == before.done[:kept], "earlier lines were lost"
         assert after.waiting == ([] if is_branch else before.done[kept:] + before.waiting), "later lines were lost"
-        self.before_branch = before if is_branch else None
+        self.change(after, bool(is_branch))
         if caption or (selected and self.is_lesson):
             self.check_detour(caption, step, after.done[kept:])
         if expected:
@@ -213,7 +221,6 @@ class PlayWalk:
 
     def reload(self) -> None:
         self.page.reload()
-        self.page.select_option("#speed", "4")
 
     def use_control(self) -> None:
         self.use(self.rng.choice(["#clocks", "#save", "#gossip", "#lessons", "#open", "#edit"]))
@@ -294,7 +301,7 @@ class PlayWalk:
     def other_tab(self) -> None:
         caption = self.lesson_page()
         self.play.do("printStore 1")
-        self.script, self.before_branch = self.script._replace(done=[*self.script.done, "printStore 1"]), None
+        self.change(self.script._replace(done=[*self.script.done, "printStore 1"]))
         if caption:
             self.settle()
             self.check_detour(caption, [], ["printStore 1"])
@@ -306,12 +313,13 @@ class PlayWalk:
         self.escape()
         slow = [line.format(min(running)) for line in SLOW_LINES]
         self.play.start(*slow)
-        self.script, self.before_branch = self.script._replace(done=self.script.done + slow), None
+        self.change(self.script._replace(done=self.script.done + slow))
         self.settle()
         self.perform(self.use_button)
         self.perform(self.rng.choice([self.type_or_paste, self.use_fields, self.move_client, self.click_link]))
         self.perform(self.rng.choice([self.reopen, self.go_back] if self.is_lesson else [self.reopen, self.reload]))
-        self.script = Script(*([line for line in lines if line not in slow] for lines in self.script))
+        self.change(Script(*([line for line in lines if line not in slow] for lines in self.script)))
+        self.earlier.clear()  # the slow lines must not return
         edit(self.page, "\n".join(self.play.lines()), "\n".join(self.script.done + self.script.waiting))
 
     def go_back(self) -> None:
@@ -325,9 +333,16 @@ class PlayWalk:
     # -- actions that replace lines, or move in them -----------------------------------------------------------
 
     def undo(self) -> None:
-        if self.before_branch:
-            self.use(UNDO)
-            self.script, self.before_branch = self.before_branch, None
+        if self.earlier:
+            self.use(BRANCH_UNDO if self.has_branched else "#undo")
+            self.undone.append(self.script)
+            self.script, self.has_branched = self.earlier.pop(), False
+
+    def redo(self) -> None:
+        if self.undone:
+            self.use("#redo")
+            self.earlier.append(self.script)
+            self.script = self.undone.pop()
 
     def edit(self) -> None:
         """Add or remove a line in the setup, and another at the end if that has yet to run."""
@@ -338,7 +353,7 @@ class PlayWalk:
             elif lines:
                 lines.insert(index, "killServer 99")
         edit(self.page, "\n".join(self.play.lines()), "\n".join(done + waiting))
-        self.script, self.before_branch = Script(done, waiting), None
+        self.change(Script(done, waiting))
 
     def reopen(self) -> None:
         with self.page.expect_download() as download:
@@ -348,7 +363,7 @@ class PlayWalk:
         self.use("#open")
         choose_file(self.page, self.folder / "saved.txt")
         self.page.locator("dialog").wait_for(state="hidden")
-        self.before_branch = None
+        self.change(self.script)
         if self.is_lesson:
             self.follow_lesson()
             assert not self.page.is_checked("#gossip"), "a lesson switches gossip off"

@@ -38,9 +38,8 @@ from tools.play.live_cluster import Json
 CONTENT_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css"}
 
 STATIC_FILES = {path.name: path for path in Path(__file__).with_name("page").iterdir() if path.suffix in CONTENT_TYPES}
-STATIC_FILES |= {
-    name: Path(__file__).parents[1] / name for name in ("report/page/focus.js", "report/page/omissions.js")
-}
+SHARED_MODULES = ("report/page/clicks.js", "report/page/focus.js", "report/page/omissions.js")
+STATIC_FILES |= {name: Path(__file__).parents[1] / name for name in SHARED_MODULES}
 
 LOOPBACK_HOST = re.compile(r"(localhost|127(\.[0-9]{1,3}){3}|\[::1\])(:[0-9]{1,5})?", re.IGNORECASE)
 

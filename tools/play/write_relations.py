@@ -2,7 +2,7 @@
 
 Comparing all pairs would take quadratic time. A new write is compared with the writes that the page can show beside
 it: the key's most recent ones, and those that a server holds or a session remembers, which are all that it can meet.
-Only page/writes.js compares other pairs, to count the rivals of the few writes that it lists.
+The page compares any other pair itself (page/timeline.js), as for the rivals of the few writes that it lists.
 """
 
 from __future__ import annotations

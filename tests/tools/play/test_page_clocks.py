@@ -4,7 +4,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import centre, enter, expect, open_lesson, rows, run_step, shown, skip_steps, texts
+from support.pages import resize
+from support.play_page import (
+    LOW_LAPTOP,
+    OVERLAPS,
+    PHONE,
+    centre,
+    enter,
+    expect,
+    open_lesson,
+    rows,
+    run_step,
+    shown,
+    skip_steps,
+    texts,
+)
 from support.playing import PlayProcess
 
 
@@ -99,17 +113,63 @@ def test_put_says_what_its_client_has_not_seen(page: Any, play: PlayProcess) -> 
     assert [text.partition(".")[0] for text in texts(page, ".unseen")] == ["Client 10 has neither read nor written a"]
 
 
+def test_only_the_clocks_say_what_is_replaced(page: Any, play: PlayProcess) -> None:
+    def verdict(*lines: str) -> str:
+        shown(page, len(play.do(*lines)))
+        return str(page.inner_text("#writes p"))
+
+    page.click("#clocks")
+    won = "b has won by its timestamp (line 11)."
+    concurrent = ["put 10 k old", "put 10 k a", "put 11 k b", "killServer 0", "stabilize"]
+    assert verdict(*concurrent) == f"{won} Not replaced, but on no running server: a."
+    assert verdict("joinServer 0", "stabilize") == f"{won} Kept as a sibling: a."
+    assert verdict("killServer 0", "put 11 k c", "stabilize") == "c has replaced all the others."
+
+
+def test_loser_that_a_third_write_replaces_is_not_called_a_sibling(page: Any, play: PlayProcess) -> None:
+    """Server 0 holds a. One exchange brings it b, which is concurrent with a, and c, which is after a."""
+    play.post("write", text="joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2\n")
+    play.do("joinClient 10 0", "joinClient 11 1", "joinClient 12 2", "put 10 k a", "put 12 k b")
+    shown(page, len(play.do("joinClient 10 1", "breakConnection 10 0", "put 10 k c", "stabilize")))
+    verdicts = texts(page, ".concurrent")
+    assert any(
+        text.endswith("b beats a by its later timestamp, and a is replaced by another write.") for text in verdicts
+    )
+    assert not any("a is kept" in text for text in verdicts)
+
+
+CLOCK_SIZES = """() => [...stage.querySelectorAll(".node-clock text, .write-clock")]
+    .map((node) => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a)"""
+
+
+def test_clocks_are_legible_or_said_to_be_missing(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    play.do("put 10 k a", "put 11 k b")
+    for added, count in (((), 19), ((5,), 22), ((6, 7), 28)):
+        line = len(play.do(*(f"joinServer {server}" for server in added), "stabilize"))
+        page.reload()  # skips the animation
+        for size in (LOW_LAPTOP, PHONE):
+            resize(page, size)
+            shown(page, line)
+            sizes = page.evaluate(CLOCK_SIZES)
+            assert (len(sizes), min(sizes) >= 11, page.is_visible("#cramped")) == (count, True, False)
+            assert page.evaluate(OVERLAPS) == []
+    resize(page, {"width": 1000, "height": 450})
+    page.locator("#cramped").wait_for()
+    assert page.evaluate(CLOCK_SIZES) == []
+
+
 def test_versions_is_answered_outside_the_script(page: Any, play: PlayProcess) -> None:
     entries = play.do("put 10 k a", "put 11 k b", "put 10 j c", "stabilize")
     shown(page, len(entries))
     enter(page, "versions 00 k")
-    expect(page, "#versions", "Server 0 has the clock [2, 0, 0, 1, 0].")
-    assert rows(page, "#versions")[1:] == ["b 0 0 0 1 0 line 10, wins", "a 1 0 0 0 0 line 9, sibling"]
+    expect(page, "#query", "Server 0 has the clock [2, 0, 0, 1, 0].")
+    assert rows(page, "#query")[1:] == ["b 0 0 0 1 0 line 10, wins", "a 1 0 0 0 0 line 9, sibling"]
     enter(page, "VERSIONS 10")
-    expect(page, "#versions", "Client 10")
-    assert texts(page, "#versions :is(em, .swatch)") == ["j", "c", "k", "a"]
+    expect(page, "#query", "Client 10")
+    assert texts(page, "#query :is(em, .swatch)") == ["j", "c", "k", "a"]
     enter(page, "versions 7")
-    expect(page, "#versions .error", "no server or client 7")
+    expect(page, "#query .error", "no server or client 7")
     enter(page, "versions")
     expect(page, "#refusal", "versions id [key]")
     assert play.until_done() == entries

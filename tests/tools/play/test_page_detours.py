@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from support.play_page import UNDO, enter, expect, open_lesson, paste, press, shown, texts
+from support.play_page import BRANCH_UNDO, enter, expect, open_lesson, paste, press, shown, texts
 from support.playing import PlayProcess
 
 PAGE = "#context, #sentence, #go-on"
@@ -54,7 +54,7 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         position = lines.index(following, lines.index(selected))
         lines[position:position] = [*pasted, "printStore 0"]
         assert (play.lines(), len(play.until_done())) == (lines, position + len(pasted) + 1)
-        assert page.is_hidden(UNDO)
+        assert page.is_hidden(BRANCH_UNDO)
         page.click("#sentence")
         rest = [[text.removesuffix(" both") for text in one] for one in go_to_the_end()]
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]

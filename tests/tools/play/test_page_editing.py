@@ -1,11 +1,12 @@
-"""Edit keeps the user's place in a lesson, and Edit, Undo and Open lose no work."""
+"""Edit keeps the user's place in a lesson, every change returns to the present, and none loses work."""
 
 from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
 
-from support.play_page import UNDO, choose_file, edit, enter, expect, open_lesson, press, run_step, shown, texts
+import pytest
+from support.play_page import BRANCH_UNDO, choose_file, edit, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import PlayProcess
 
 from tools.play.lessons import catalogue
@@ -56,27 +57,63 @@ def test_files_open_like_lessons_and_exercises(page: Any, play: PlayProcess, tmp
     expect(page, "#verdict", "✓ Solved")
 
 
-def test_undo_lasts_until_the_script_changes(page: Any, play: PlayProcess) -> None:
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_undo_and_redo(page: Any, play: PlayProcess) -> None:
+    def use(control: str, last_line: str) -> None:
+        page.click(control)
+        expect(page, "#lines li:last-child [aria-current]", last_line)
+
+    assert page.is_disabled("#undo")
     shown(page, len(play.do("put 10 k one", "put 10 k two")))
-    before = play.lines()
-    page.click("#pause")
     page.click("#lines :text('k one')")
     enter(page, "get 10 k")
-    expect(page, "#notice", "Paused")
-    assert page.is_visible(UNDO)
+    page.locator(BRANCH_UNDO).wait_for()
+    enter(page, "get 11 k")
+    page.locator(BRANCH_UNDO).wait_for(state="hidden")
     page.reload()
-    page.click("#save")
-    expect(page, "#notice", "Saved")
-    page.click(UNDO)
+    assert page.is_disabled("#redo")
+    use("#undo", "get 10 k")
+    use("#undo", "put 10 k two")
     expect(page, "#stores", "two")
-    assert play.lines() == before
+    use("#redo", "get 10 k")
+    use("#redo", "get 11 k")
+    assert page.is_disabled("#redo")
 
-    play.do("get 10 k", after=9)
-    page.locator(UNDO).wait_for()
-    play.do("put 10 k later")
-    page.locator(UNDO).wait_for(state="hidden")
-    play.post("undo")  # from a tab that has yet to hear of the put
-    assert play.lines()[-1] == "put 10 k later"
+
+def test_undo_in_a_lesson_skips_no_answer(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    run_step(page)
+    answer = texts(page, "#sentence, #go-on")
+    shown(page, len(play.do("printStore 0")))
+    for _ in range(2):
+        run_step(page)
+    page.click("#undo")
+    page.locator("#redo:enabled").wait_for()
+    shown(page, len(play.until_done()))
+    assert texts(page, "#sentence, #go-on") == answer
+
+
+@pytest.mark.parametrize("change", ["edit", "edit after Step", "redo", "other tab"])
+def test_change_returns_to_the_present(page: Any, play: PlayProcess, change: str) -> None:
+    """None of these changes needs a new cluster."""
+    play.do("put 10 k one", "put 10 k two", "put 10 k three")
+    if change == "redo":
+        play.do("put 10 k four")
+        play.post("undo")
+    shown(page, len(play.until_done()))
+    page.click("#lines :text('k one')")
+    expect(page, "#notice", "After line 9")
+    if change == "edit after Step":
+        page.click("#step")
+    if change == "redo":
+        page.click("#redo")
+    elif change == "other tab":
+        play.do("put 10 k four")
+    else:
+        edit(page, "three\n", "three\nput 10 k four\n")
+    shown(page, 12)
+    enter(page, "get 10 k")
+    expect(page, "#lines .answer", "k:four")
 
 
 def test_editor_keeps_its_changes(page: Any, play: PlayProcess) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, drag, expect, open_lesson, paste, press, shown, texts
+from support.play_page import centre, choose_file, drag, enter, expect, open_lesson, paste, press, shown, texts
 from support.playing import INITIAL_LINES, PlayProcess
 
 
@@ -44,6 +44,51 @@ def test_key_and_value(page: Any, play: PlayProcess) -> None:
         page.keyboard.press("Enter")
     shown(page, INITIAL_LINES + 2)
     assert play.lines()[INITIAL_LINES:] == ["get 10 key", "put 10 key value"]
+
+
+def test_typed_text_stays_until_it_is_used(page: Any, play: PlayProcess) -> None:
+    def select(node: int) -> list[str]:
+        page.mouse.click(*centre(page, node))
+        expect(page, "#inspector h2", f" {node}")
+        return [page.input_value(f"[name={name}]") for name in ("key", "value")]
+
+    shown(page, len(play.do("breakConnection 10 0")))
+    select(10)
+    page.fill("[name=key]", "word")
+    page.fill("[name=value]", "hel")
+    assert select(10) == select(1) == select(11) == select(10) == ["word", "hel"]
+    page.keyboard.type("lo\n")
+    expect(page, "#lines li:has(.error)", "put 10 word hello")
+    shown(page, INITIAL_LINES + 2)
+    assert select(11) == ["word", "hello"]
+    page.keyboard.type("\nagain\n")
+    shown(page, INITIAL_LINES + 4)
+    assert play.lines()[-2:] == ["put 11 word hello", "put 11 word again"]
+    shown(page, len(play.do("put 11 other x")))
+    assert select(10) == ["other", "gold"]
+
+
+def test_why_is_answered_outside_the_script(page: Any, play: PlayProcess) -> None:
+    enter(page, "why")
+    expect(page, "#query", "There is no get to explain yet.")
+    play.do("put 10 k a", "get 11 k", "joinClient 11 0", "breakConnection 11 3", "get 11 k", "joinClient 11 3")
+    entries = play.do("breakConnection 11 0", "get 11 k", "joinClient 11 0", "get 11 k", "get 99 k")
+    shown(page, len(entries))
+    for typed, answer in (
+        ("why 10", "Server 3 had no value for the key."),
+        ("WHY 13", "returned a.Client 11 had not read or written k, so its session accepts any answer.Server 0 had a,"),
+        ("why 16", "".join(entries[15]["why"])),
+        ("why 18", "rejected its reply.Server 0 had a, written by client 10 in line 9."),
+        ("why 9", "There is no get to explain in line 9."),
+        ("why", f"Line 19: get 99 k failed.The error was: {entries[-1]['error']}."),
+    ):
+        enter(page, typed)
+        expect(page, "#query", answer)
+    enter(page, "why not")
+    expect(page, "#refusal", "usage: why [line]")
+    enter(page, "help why")
+    assert texts(page, "dialog dt") == ["why [line]"]
+    assert play.until_done() == entries
 
 
 def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path: Path) -> None:

@@ -27,10 +27,10 @@ def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess
     play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in range(6)))
     play.do("put 10 k mediumpurple", "put 11 k mediumorchid", "stabilize", *(f"get 2{one} k" for one in range(6)))
     page.reload()  # skips the animation
-    for _ in range(2):
+    for is_squeezed in (True, False):  # legible clocks leave no room to route every line around the labels
         page.click("#clocks")
         shown(page, 24)
-        assert page.evaluate(OVERLAPS) == []
+        assert page.evaluate(OVERLAPS, is_squeezed) == []
     before = places(page)
     shown(page, len(play.do("killServer 2")))
     assert_unmoved(before, places(page))

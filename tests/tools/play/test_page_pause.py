@@ -37,7 +37,8 @@ def test_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
 def test_gestures_during_a_slow_command(page: Any, play: PlayProcess) -> None:
     play.start(*SLOW_PUT)
     play.post("do", lines=["killServer 1"])
-    page.dblclick("#add-client")
+    for _ in range(2):
+        page.click("#add-client")
     for server in (2, 4):
         shown(page)
         drag(page, centre(page, 11), centre(page, server))

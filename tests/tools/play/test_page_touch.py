@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from support.play_page import PHONE, centre, drag, expect, middle, open_lesson, shown, visited
+from support.play_page import PHONE, centre, expect, middle, open_lesson, shown, visited
 from support.playing import INITIAL_LINES, PlayProcess
 
 WATCH_CLICKS = "window.clicks = []; addEventListener('click', ({target}) => clicks.push(target.textContent), true)"
@@ -85,81 +85,6 @@ def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, sc
             shown(page)
             assert page.evaluate(SHOWS_CONTROLS), node
             assert screen != "wide" or page.evaluate("scrollY") == scrolled
-
-
-SCROLL_AND_FOCUS = "[scrollY, document.activeElement.outerHTML, `${getSelection()}`]"
-STOP_EVENT_CLOCK = "window.now = 0; Object.defineProperty(Event.prototype, 'timeStamp', {get: () => now})"
-"""A script after which the test sets the time of each event, so that a busy machine can't stretch a double click."""
-
-
-@pytest.mark.parametrize(("name", "device"), [("chromium", "mouse"), ("chromium", "finger"), ("firefox", "mouse")])
-def test_double_click_only_selects(
-    request: pytest.FixtureRequest, playwright: Any, play: PlayProcess, name: str, device: str
-) -> None:
-    viewport = {"width": 768, "height": 730} if device == "mouse" else {"width": 390, "height": 600}
-    options = {"has_touch": True, "is_mobile": True} if device == "finger" else {}
-    with visited(
-        request.getfixturevalue(name), play.address, viewport=viewport, reduced_motion="reduce", **options
-    ) as page:
-        open_lesson(page, play, "2-sessions")
-        page.evaluate(STOP_EVENT_CLOCK)
-        press, slip = (page.mouse.click, 3) if device == "mouse" else (page.touchscreen.tap, 12)
-        lines = play.lines()
-        for node in (0, 1, 10, 11):
-            page.evaluate("scrollTo(0, 0)")
-            x, y = centre(page, node)
-            press(x, y)
-            shown(page)
-            state = page.evaluate(SCROLL_AND_FOCUS)
-            page.evaluate("now += 450")
-            press(x + slip, y + slip)
-            shown(page)
-            assert page.locator("#inspector h2", has_text=f" {node}").is_visible()
-            assert (page.evaluate(SCROLL_AND_FOCUS), play.lines()) == (state, lines)
-        assert state[0] > 0
-
-
-@pytest.mark.parametrize(
-    ("action", "clicks"),
-    [("again", 0), ("after rounding", 0), ("later", 1), ("elsewhere", 1), ("after scrolling", 1), ("Enter", 1)],
-)
-def test_only_a_double_click_is_ignored(chromium: Any, play: PlayProcess, action: str, clicks: int) -> None:
-    """A button covers the window, so that every press after the selection hits a control."""
-    with visited(chromium, play.address, viewport={"width": 390, "height": 600}, reduced_motion="reduce") as page:
-        shown(page, INITIAL_LINES)
-        page.evaluate(STOP_EVENT_CLOCK)
-        x, y = centre(page, 0)
-        page.mouse.click(x, y)
-        shown(page)
-        page.evaluate("""() => {
-            window.cover = document.body.appendChild(document.createElement("button"));
-            Object.assign(cover.style, {position: "fixed", inset: 0, width: "100%", height: "100%", zIndex: 99});
-            Object.assign(cover, {clicks: 0, onclick: () => cover.clicks++}).focus({preventScroll: true});
-        }""")
-        scripts = {"later": "now += 550", "after rounding": "scrollBy(0, -2)", "after scrolling": "scrollBy(0, -4)"}
-        page.evaluate(scripts.get(action, "now += 450"))
-        page.mouse.move(x + 20 * (action == "elsewhere"), y)
-        page.mouse.down()
-        page.keyboard.press("Enter") if action == "Enter" else page.mouse.up()
-        assert page.evaluate("cover.clicks") == clicks
-
-
-def test_second_press_on_a_page_that_does_not_scroll(chromium: Any, play: PlayProcess) -> None:
-    """It may slip off the node, or else drag it."""
-    with visited(chromium, play.address, reduced_motion="reduce") as page:
-        shown(page, INITIAL_LINES)
-        page.evaluate(STOP_EVENT_CLOCK)
-        x, y = centre(page, 10)
-        top = y
-        while page.evaluate("point => Boolean(document.elementFromPoint(...point).closest('[data-id]'))", [x, top]):
-            top -= 1
-        page.mouse.click(x, top + 4)
-        page.mouse.click(x, top - 4)
-        shown(page)
-        assert page.locator("#inspector h2", has_text="Client 10").is_visible()
-        drag(page, (x, top + 4), centre(page, 2))
-        shown(page, INITIAL_LINES + 2)
-        assert play.lines()[INITIAL_LINES:] == ["createConnection 10 2", "breakConnection 10 0"]
 
 
 def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:

@@ -1,7 +1,8 @@
 // Computes where servers and clients go. A group (see groups.js) that is a chain becomes a row; any other becomes a ring.
 //
 // A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
-// extends to the left (-1) or right (1). `labels` has the sizes from measureLabels in labels.js.
+// extends to the left (-1) or right (1). `labels` has the sizes from measureLabels in labels.js. A `squeeze` is
+// the factors {x, y} for the distances between nodes (see legible-layout.js).
 
 import { crosses, distance, overlap } from "./geometry.js";
 import { NODE_CLOCK_HEIGHT } from "./node-clock.js";
@@ -21,16 +22,16 @@ const MAX_ROWS = 12;
 const MAX_SCALE = 1.45;
 
 /** Returns {positions, scale} for a stage of this size, where positions maps ids to nodes. */
-export function layOut(state, { width, height }, labels) {
+export function layOut(state, { width, height }, labels, squeeze) {
   const clientsOf = (server) => [...state.clients.keys()].filter((id) => state.clients.get(id)?.[0] === server);
   const seats = (server) => clientsOf(server).map((id) => ({ id, isSlow: state.shape(id, server) }));
   const blocks = state.groups.map(({ members, isChain }) => {
     const isSlow = members.some((id) => members.some((other) => state.shape(id, other)));
     const spacing = Math.max(labels.server.width + 18, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH);
-    if (isChain) return row(members, clientsOf, spacing, labels);
+    if (isChain) return row(members, clientsOf, spacing, labels, squeeze);
     return members.length > MAX_LABELLED_RING
       ? crowdedRing(members, clientsOf)
-      : ring(onCircle(members, spacing), seats, labels, width < height);
+      : ring(onCircle(members, spacing), seats, labels, width < height, squeeze);
   });
   for (const id of clientsOf(undefined))
     blocks.push([{ id, x: 0, y: -CLIENT_DISTANCE, isClient: true, isAbove: true }]);
@@ -68,20 +69,28 @@ function boxesOf(node, labels) {
   return [body, { left, right: left + width, top, bottom: top + height }];
 }
 
+/** Returns whether any two nodes of a layout, with their clocks and labels, touch each other. */
+export function hasCollisions({ positions, scale }, labels) {
+  const nodes = [...positions.values()].filter(({ isCrowded }) => !isCrowded);
+  const boxes = nodes.map((node) => boxesOf({ ...node, x: node.x / scale, y: node.y / scale }, labels));
+  const touch = (own, others) => own.some((one) => others.some((other) => overlap(one, other, LABEL_GAP - 1)));
+  return boxes.some((own, index) => touch(own, boxes.slice(0, index).flat()));
+}
+
 /** Returns an item's offset from the middle of a list. */
 const centred = (index, list) => index - (list.length - 1) / 2;
 
-export function row(servers, clientsOf, spacing, labels) {
+export function row(servers, clientsOf, spacing, labels, squeeze) {
   const clientSpacing = labels.client.width + 24;
   let x = 0;
   return servers.flatMap((id, position) => {
     const clients = clientsOf(id);
     const neighbours = position ? clientsOf(servers[position - 1]).length : 0;
-    x += Math.max(spacing, (clientSpacing * (clients.length + neighbours)) / 2);
+    x += Math.max(spacing * squeeze.x, (clientSpacing * (clients.length + neighbours)) / 2);
     const place = (client, index) => ({
       id: client,
       x: x + centred(index, clients) * clientSpacing,
-      y: -CLIENT_DISTANCE,
+      y: -CLIENT_DISTANCE * squeeze.y,
       isClient: true,
       isAbove: true,
     });
@@ -99,11 +108,12 @@ export function onCircle(servers, spacing, angleOf = (turn) => 2 * Math.PI * tur
 }
 
 /** Puts the labels of servers on a circle outside it, and adds their clients. `seats(id)` lists those as {id, isSlow}. */
-export function ring(circle, seats, labels, isNarrow) {
+export function ring(circle, seats, labels, isNarrow, squeeze) {
   const servers = circle.map((server) => {
     const isAbove = server.y < -1;
     const isOutermost = circle.every(({ y }) => (isAbove ? server.y - y : y - server.y) < 1);
-    return { ...server, isAbove, side: isOutermost ? 0 : Math.sign(server.x) };
+    const [x, y] = [server.x * squeeze.x, server.y * squeeze.y];
+    return { ...server, x, y, isAbove, side: isOutermost ? 0 : Math.sign(server.x) };
   });
   const boxes = servers.flatMap((server) => boxesOf(server, labels));
   const outline = servers.map(({ x, y, angle }) => ({
@@ -112,10 +122,11 @@ export function ring(circle, seats, labels, isNarrow) {
   }));
   const lines = outline.map((corner, index) => [corner, outline.at(index - 1)]); // which no client may cover
   const clients = [];
+  const shortening = Math.min(1, squeeze.x, squeeze.y);
   for (const [index, server] of servers.entries()) {
     const body = boxes[2 * index];
     for (const { id, isSlow } of seats(server.id)) {
-      const places = placesAround(server, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH, isNarrow);
+      const places = placesAround(server, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH * shortening, isNarrow);
       const isFree = (place) =>
         !boxesOf(place, labels).some((own) => boxes.some((box) => overlap(own, box, LABEL_GAP)));
       const isClear = (place) =>
@@ -135,7 +146,7 @@ export function ring(circle, seats, labels, isNarrow) {
  *  come first. */
 function placesAround(server, minLength, isNarrow) {
   const places = [];
-  for (let length = minLength; length < 4 * minLength; length += 30) {
+  for (let length = minLength; length < minLength + 3 * LINK_LENGTH; length += 30) {
     for (let angle = 0; angle < 360; angle += 15) {
       const [dx, dy] = [Math.cos, Math.sin].map((part) => Math.round(length * part((angle * Math.PI) / 180)));
       const [x, y] = [server.x + dx, server.y + dy];

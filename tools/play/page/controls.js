@@ -3,7 +3,9 @@
 import { addClient, addServer } from "./commands.js";
 import { byId, element, shorten, update } from "./elements.js";
 import { interceptLines } from "./paste.js";
+import { QUERIES } from "./queries.js";
 import { labelOf } from "./script.js";
+import { viewState } from "./view-state.js";
 
 export function download(text) {
   const href = URL.createObjectURL(new Blob([text], { type: "text/plain" }));
@@ -11,7 +13,7 @@ export function download(text) {
   setTimeout(() => URL.revokeObjectURL(href), 1000);
 }
 
-/** Attaches the handlers. `actions` has the functions run, save, showVersions, toggleGossip and toggleClocks. */
+/** Attaches the handlers. `actions` has the functions ask, run, save, undo, redo, toggleGossip and toggleClocks. */
 export function bindControls(playback, dialogs, actions) {
   const { run } = actions;
   const handlers = {
@@ -24,6 +26,8 @@ export function bindControls(playback, dialogs, actions) {
     open: () => dialogs.showOpen(),
     edit: () => dialogs.showEditor(),
     save: actions.save,
+    undo: actions.undo,
+    redo: actions.redo,
     pause: () => playback.setPaused(!playback.isPaused),
     step: () => playback.step(),
   };
@@ -31,16 +35,26 @@ export function bindControls(playback, dialogs, actions) {
   byId("speed").onchange = ({ target }) => {
     playback.speed = Number(target.value);
   };
+  byId("legend").firstElementChild.onclick = () => {
+    viewState.legend = !byId("legend").open;
+  };
   const field = byId("command");
+  const fill = (text) => {
+    field.value = viewState.drafts.command = text;
+  };
+  field.oninput = () => {
+    viewState.drafts.command = field.value;
+  };
   const submit = async (execute) => {
     const typed = field.value;
-    field.value = ""; // at once, because the user may already be typing the next command
-    if (!(await execute()) && !field.value) field.value = typed;
+    fill(""); // at once, because the user may already be typing the next command
+    if (!(await execute()) && !field.value) fill(typed);
   };
   const executeLine = (line) => {
-    const [name, ...words] = line.split(/\s+/);
-    if (name.toLowerCase() === "help") dialogs.showHelp(words[0]);
-    else if (line) return name.toLowerCase() === "versions" ? actions.showVersions(words) : run([line]);
+    const [first, ...words] = line.split(/\s+/);
+    const name = first.toLowerCase();
+    if (name === "help") dialogs.showHelp(words[0]);
+    else if (line) return QUERIES.has(name) ? actions.ask(name, words) : run([line]);
     return true;
   };
   byId("type").onsubmit = (event) => {
@@ -48,13 +62,15 @@ export function bindControls(playback, dialogs, actions) {
     const line = field.value.trim();
     submit(() => executeLine(line));
   };
-  interceptLines(field, (lines) => submit(() => run(lines)));
+  interceptLines(field, (text) => submit(() => run([text])));
 }
 
 export function renderControls({ timeline, playback, status, format, showsClocks, showsNodeClocks, command }) {
   byId("gossip").setAttribute("aria-checked", Boolean(status.gossip));
   byId("clocks").setAttribute("aria-checked", showsClocks);
   byId("add-client").disabled = !playback.target.running.length;
+  byId("undo").disabled = !status.can_undo;
+  byId("redo").disabled = !status.can_redo;
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
   update(byId("columns"), showsClocks && format.legend(showsNodeClocks));

@@ -64,7 +64,7 @@ export class Dialogs {
   replaceScript(path, body) {
     const replace = () => this.submit(path, body);
     if (!this.script.isUnsaved()) return replace();
-    this.show("Save your script first?", element("p", {}, "It has unsaved changes, which will be lost."), [
+    this.show("Save your script first?", element("p", {}, "It has changes that you have not saved."), [
       button("Discard", replace),
       button("Save", () => this.script.save().then(replace), { class: "main" }),
     ]);

@@ -43,7 +43,7 @@ function merging({ format, showsClocks, showsNodeClocks }, node, { own, clock, m
 }
 
 /** Explains what a server does with two writes to a key: an overwrite, or a conflict. */
-function meeting(view, { held, incoming }) {
+function meeting(view, { held, incoming, isKept }) {
   const [loser, winner] = [held, incoming].sort((a, b) => a - b).map((version) => view.timeline.write(version));
   const effect = loser.version === held ? "replaced" : "ignored";
   if (!view.showsSiblings) {
@@ -57,7 +57,8 @@ function meeting(view, { held, incoming }) {
   }
   const isConflict = view.timeline.relation(loser.version, winner.version) === "concurrent";
   const beats = [name(winner), " beats ", name(loser)]; // not "wins": a third write may beat both
-  const kept = [...beats, " by its later timestamp, and ", name(loser), " is kept as a sibling."];
+  const fate = isKept ? " is kept as a sibling." : " is replaced by another write.";
+  const kept = [...beats, " by its later timestamp, and ", name(loser), fate];
   if (!view.showsClocks) {
     if (isConflict) return result("concurrent", strong("Conflict"), ": neither write knew of the other. ", kept);
     return result("ordered", name(winner), " overwrites ", name(loser), ".");

@@ -35,7 +35,7 @@ export const ringPairs = (ids) =>
   ids.flatMap((id, index) => (index ? [[ids[index - 1], id]] : ids.length > 2 ? [[id, ids.at(-1)]] : []));
 
 /** Like layOut in cluster-layout.js. Each client is at the seat that the plan reserves for it at its first server. */
-export function layOutFixed(state, plan, { width, height }, labels) {
+export function layOutFixed(state, plan, { width, height }, labels, squeeze) {
   const seat = (client, server) => `${client} at ${server}`;
   const seats = (server) => plan.get(server).map(({ id, isSlow }) => ({ id: seat(id, server), isSlow }));
   const servers = [...plan.keys()];
@@ -51,8 +51,8 @@ export function layOutFixed(state, plan, { width, height }, labels) {
   const spacing = Math.max(labels.server.width + 18, width < NARROW_STAGE ? SPACING : WIDE_SPACING);
   const nodes =
     servers.length > 2
-      ? ring(ellipse, seats, labels, width < height)
-      : row(servers, (server) => seats(server).map(({ id }) => id), spacing, labels);
+      ? ring(ellipse, seats, labels, width < height, squeeze)
+      : row(servers, (server) => seats(server).map(({ id }) => id), spacing, labels, squeeze);
   const { positions: all, scale } = pack([measure(nodes, labels)], width, height);
   const positions = new Map([...state.servers.keys()].map((id) => [id, all.get(id)]));
   for (const [id, connections] of state.clients) {

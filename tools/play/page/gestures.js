@@ -1,15 +1,12 @@
 // Turns clicks, drags and keys in the picture into commands.
 
+import { isSecondClick } from "../../report/page/clicks.js";
 import { SERVER_RADIUS } from "./cluster-layout.js";
 import { cut, link, moveClient } from "./commands.js";
 import { svgElement } from "./elements.js";
 import { distance, intersect, pathThrough } from "./geometry.js";
 
 const MIN_DRAG = 6; // pixels
-const DOUBLE_CLICK_MS = 500;
-const DOUBLE_CLICK_RADIUS = 10; // pixels
-const DOUBLE_TAP_RADIUS = 25;
-const SCROLL_TOLERANCE = 2; // Firefox adjusts scrollY by a pixel just after a scroll
 const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 /** Cuts a line, or restores it if it is broken. */
@@ -19,9 +16,6 @@ const toggle = ({ pairs, isBroken }) => (isBroken ? link : cut)(pairs);
 const nodeOf = ({ target }) => target.closest("[data-id]")?.dataset.id ?? null;
 
 export class Gestures {
-  nodeClick = null; // {id, x, y, timeStamp, scrollY}: the latest click on a node, and where it left the page
-  isPressIgnored = false;
-
   /** `run` takes a builder (see commands.js). `select` is called with the id of a node, or with null. */
   constructor(picture, run, select) {
     Object.assign(this, { picture, run, select });
@@ -31,9 +25,6 @@ export class Gestures {
     // touchend would not do: it never gets here if a redraw has replaced the element that was touched.
     picture.svg.addEventListener("touchstart", (event) => event.preventDefault(), { passive: false });
     picture.svg.addEventListener("keydown", (event) => this.onKey(event));
-    for (const type of ["pointerdown", "mousedown", "click"]) {
-      addEventListener(type, (event) => this.ignoreSecondClick(event), true);
-    }
   }
 
   point({ clientX, clientY }) {
@@ -43,7 +34,6 @@ export class Gestures {
 
   onPress(press) {
     const { svg, lines, view } = this.picture;
-    document.activeElement.closest("input")?.blur(); // it would keep the presenter's keys
     if (press.button || !press.isPrimary || !view || press.target.closest(".message")) return;
     const start = this.point(press);
     const id = nodeOf(press);
@@ -66,31 +56,11 @@ export class Gestures {
     on("pointerup", (event) => {
       const commands = drag ? drag.commands(this.point(event)) : line && toggle(line);
       end();
+      if (!drag && isSecondClick()) return;
+      document.activeElement.closest("input")?.blur(); // it would keep the presenter's keys
       if (commands) this.run(commands);
-      else if (!drag) this.selectByClick(id, event);
+      else if (!drag) this.select(id);
     });
-  }
-
-  selectByClick(id, { x, y, timeStamp }) {
-    this.select(id);
-    this.nodeClick = id === null ? null : { id, x, y, timeStamp, scrollY };
-  }
-
-  /** Ignores the second half of a double click or tap if it misses the node, which the first may have scrolled away. */
-  ignoreSecondClick(event) {
-    if (event.type === "pointerdown") {
-      const first = this.nodeClick;
-      this.isPressIgnored =
-        first !== null &&
-        Math.abs(scrollY - first.scrollY) <= SCROLL_TOLERANCE &&
-        nodeOf(event) !== first.id &&
-        event.timeStamp - first.timeStamp <= DOUBLE_CLICK_MS &&
-        distance(first, event) <= (event.pointerType === "mouse" ? DOUBLE_CLICK_RADIUS : DOUBLE_TAP_RADIUS);
-    }
-    const isByKey = event.type === "click" && event.detail === 0;
-    if (!this.isPressIgnored || isByKey) return;
-    event.stopPropagation();
-    if (event.type !== "pointerdown") event.preventDefault(); // cancelling pointerdown would hide its mousedown
   }
 
   /** Starts a stroke that cuts every link it crosses. */

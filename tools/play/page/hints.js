@@ -56,5 +56,5 @@ export function hint(view) {
   }
   return partitions.length > 1
     ? "Put another value. It cannot cross the cut."
-    : `Every server has ${value}. Now draw a line across the links to cut the cluster in two.`;
+    : `Every ${state.running.length < state.servers.size ? "running " : ""}server has ${value}. Now draw a line across the links to cut the cluster in two.`;
 }

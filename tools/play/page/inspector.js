@@ -7,6 +7,8 @@ import { cut, isolate, kill, link, restart } from "./commands.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 import { interceptLines } from "./paste.js";
 import { showFailure } from "./sender.js";
+import { DONE, WAITING } from "./timeline.js";
+import { viewState } from "./view-state.js";
 
 const DEFAULT_KEY = "colour";
 const SUGGESTED_VALUES = ["gold", "skyblue", "tomato", "lightgreen", "orchid", "orange"];
@@ -27,23 +29,27 @@ function field(name) {
     autocapitalize: "off",
     spellcheck: "false",
   });
-  interceptLines(input, ({ length }) => {
-    const message = `a ${name} must be one line, but this text has ${length}`;
+  interceptLines(input, () => {
+    const message = `a ${name} must be one line, but this text has several`;
     showFailure(message);
     input.setCustomValidity(message); // or the Enter after a paste would use the old text
     input.reportValidity();
   });
-  input.oninput = input.onblur = () => input.setCustomValidity("");
+  input.onblur = () => input.setCustomValidity("");
+  input.oninput = () => {
+    input.setCustomValidity("");
+    viewState.drafts[name] = input.value;
+  };
   return input;
 }
 
 export class Inspector {
-  id = null;
   box = byId("inspector");
   title = element("span");
   details = element("div");
   key = field("key");
   value = field("value");
+  awaitingRender = []; // functions to call at the next redraw
 
   /** `run` is that of sender.js. `onClose` is called when the user dismisses the inspector. */
   constructor(run, onClose) {
@@ -70,50 +76,89 @@ export class Inspector {
     });
   }
 
+  get id() {
+    return viewState.node;
+  }
+
   /** Shows the controls of a node and moves the focus there. With null, hides them. */
   select(id, view) {
-    this.id = id;
+    viewState.node = id;
     this.render(view);
     if (this.id === null) return;
-    this.key.value = view.key ?? DEFAULT_KEY;
+    this.fillFields(view);
     if (this.form.hidden) moveFocus(isFocusChosen() ? this.details.querySelector("button") : this.box);
-    else this.suggestValue();
+    else this.offerValue();
     this.box.scrollIntoView({ block: "nearest" }); // focus() doesn't scroll to what has the focus already
   }
 
-  /** Fills in an unused value, so that Enter puts it and typing replaces it. After a click in a lesson, the field gets
-   *  the focus only when the user types, because it would take the presenter's keys. */
-  suggestValue(previous) {
-    const used = new Set([previous, ...this.view.timeline.entries.map(({ value }) => value)]);
-    this.value.value = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${this.view.timeline.entries.length}`;
+  /** Fills in what the user has typed, or else the key on the screen and a suggested value. */
+  fillFields(view) {
+    this.key.value = viewState.drafts.key || (view.key ?? DEFAULT_KEY);
+    this.fillValue(view);
+  }
+
+  fillValue({ timeline }, previous) {
+    const used = new Set([previous, ...timeline.entries.map(({ value }) => value)]);
+    const unused = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${timeline.entries.length}`;
+    this.value.value = viewState.drafts.value || unused;
     this.value.setCustomValidity("");
+  }
+
+  /** Moves the focus so that Enter puts the value. After a click in a lesson, the field gets the focus only when the
+   *  user types, because it would take the presenter's keys. */
+  offerValue() {
     if (this.view.step && !isFocusChosen()) moveFocus(this.box);
     else this.focusValue();
   }
 
+  /** Focuses the value, so that typing replaces a suggestion but continues the user's own text. */
   focusValue() {
+    const { length } = this.value.value;
     moveFocus(this.value);
-    this.value.select();
+    this.value.setSelectionRange(viewState.drafts.value ? length : 0, length);
   }
 
   get(event) {
     event.preventDefault();
-    if (this.key.reportValidity()) this.run([`get ${this.id} ${this.key.value.trim()}`]);
+    if (this.key.reportValidity()) this.submit(`get ${this.id} ${this.key.value.trim()}`);
   }
 
   put(event) {
     event.preventDefault();
     const value = this.value.value.trim();
-    this.run([`put ${this.id} ${this.key.value.trim()} ${value}`]);
-    this.suggestValue(value);
+    this.submit(`put ${this.id} ${this.key.value.trim()} ${value}`, viewState.drafts.value);
+    viewState.drafts.value = ""; // at once, because the user may already be typing the next value
+    this.fillValue(this.view, value);
+    this.offerValue();
+  }
+
+  /** Runs a command. If it fails, the typed `value` returns, unless the user has typed another. */
+  async submit(line, value) {
+    const { drafts } = viewState;
+    const { key } = drafts;
+    if ((await this.run([line])) && (await this.succeeds(line))) {
+      if (drafts.key === key) drafts.key = "";
+    } else if (value && !drafts.value) {
+      this.value.value = drafts.value = value;
+    }
+  }
+
+  /** Waits until the latest line with this text has run, and returns whether it has succeeded. */
+  async succeeds(line) {
+    while (true) {
+      const entry = this.view.timeline.entries.findLast(({ text, state }) => text === line && state !== WAITING);
+      if (!entry || entry.state === DONE) return entry?.type === "ok";
+      await new Promise((resolve) => this.awaitingRender.push(resolve));
+    }
   }
 
   render(view) {
     this.view = view;
+    for (const resolve of this.awaitingRender.splice(0)) resolve();
     const { servers, clients } = view.playback.target;
     const isServer = servers.has(this.id);
     const peers = (isServer ? servers : clients).get(this.id);
-    if (peers === undefined) this.id = null;
+    if (peers === undefined) viewState.node = null;
     this.box.hidden = this.id === null;
     if (this.box.hidden) return;
     this.form.hidden = isServer;

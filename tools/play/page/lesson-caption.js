@@ -61,7 +61,7 @@ export function lessonCaption(view, place, actions) {
   const isAnswered = step.isOver && Boolean(step.answer);
   const isAsking = !isAnswered && (index === 0 || !place.hasRun(step.firstOriginalCommand));
   const lastPage = paragraphs.length - 1;
-  const page = isAsking ? Math.min(place.pages[index] ?? 0, lastPage) : lastPage;
+  const page = isAsking ? Math.min(place.read.pages[index] ?? 0, lastPage) : lastPage;
   const content = {
     step,
     topic: index <= total ? title + caveat(view) : title,
@@ -76,14 +76,14 @@ export function lessonCaption(view, place, actions) {
       .at(-1),
     back: index > 0 ? () => place.back(index) : null,
   };
-  if (isAsking && page > 0) content.back = turnTo(place.pages, page - 1);
+  if (isAsking && page > 0) content.back = turnTo(place.read.pages, page - 1);
   const answers = paragraphsOf(step.answer);
-  const isReadingAnswer = isAnswered && place.dismissed < index; // a repeated one shows its first paragraph
-  const answerPage = isReadingAnswer ? Math.min(place.answerPages[index] ?? 0, answers.length - 1) : 0;
+  const isReadingAnswer = isAnswered && place.read.dismissed < index; // a repeated one shows its first paragraph
+  const answerPage = isReadingAnswer ? Math.min(place.read.answerPages[index] ?? 0, answers.length - 1) : 0;
   if (answerPage > 0) {
     Object.assign(content, {
       sentence: answers[answerPage],
-      back: turnTo(place.answerPages, answerPage - 1),
+      back: turnTo(place.read.answerPages, answerPage - 1),
     });
   } else if (isAnswered) {
     Object.assign(content, {
@@ -93,7 +93,7 @@ export function lessonCaption(view, place, actions) {
   }
 
   if (playback.showsPast) return { ...content, label: "Resume", forward: () => playback.resume() };
-  if (page < lastPage) return { ...content, label: "Next", forward: turnTo(place.pages, page + 1) };
+  if (page < lastPage) return { ...content, label: "Next", forward: turnTo(place.read.pages, page + 1) };
   if (!step.isOver) {
     const waiting = place.commands(firstCommand, lastCommand).filter(({ state }) => state === WAITING);
     if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
@@ -102,7 +102,7 @@ export function lessonCaption(view, place, actions) {
     return { ...content, facts, label: "Run", forward: () => place.run(index) };
   }
   if (answerPage < answers.length - 1) {
-    return { ...content, label: "Next", forward: turnTo(place.answerPages, answerPage + 1) };
+    return { ...content, label: "Next", forward: turnTo(place.read.answerPages, answerPage + 1) };
   }
   const hasMore = index < total || (steps[index + 1] && !place.hasRun(steps.at(-1).lastCommand));
   if (hasMore) return { ...content, label: "Next", forward: () => place.ask(index + 1) };

@@ -2,12 +2,9 @@
 
 import { hasBegun, hasEnded, parseSteps } from "./lesson-steps.js";
 import { WAITING } from "./timeline.js";
+import { viewState } from "./view-state.js";
 
 export class LessonPlace {
-  dismissed = -1; // the last step whose answer the user has read
-  pages = []; // for each step, the paragraph of its question that the user has reached
-  answerPages = []; // the same for its answer
-  reached = -1; // the last step that has begun to run
   steps = [];
   entries = [];
 
@@ -16,13 +13,22 @@ export class LessonPlace {
     this.actions = actions;
   }
 
+  /** How far the user has read, as {reached, dismissed, pages, answerPages}. */
+  get read() {
+    return viewState.place;
+  }
+
   /** Reads the steps again, after the script has changed or moved on. */
   follow(entries, title) {
     const steps = parseSteps(entries, title);
     const lastRun = entries.findLastIndex(({ state }) => state !== WAITING);
     const reached = steps.findLastIndex((step) => hasBegun(step, lastRun));
-    if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
-    Object.assign(this, { steps, reached, entries, dismissed: Math.min(this.dismissed, steps.length - 2) });
+    if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.read.reached);
+    else if (reached < Math.min(this.read.reached, this.read.dismissed)) {
+      this.returnTo({ index: Math.max(reached, 0), isOver: true }); // after Undo, or Back in another tab
+    }
+    Object.assign(this, { steps, entries });
+    Object.assign(this.read, { reached, dismissed: Math.min(this.read.dismissed, steps.length - 2) });
   }
 
   /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
@@ -33,7 +39,7 @@ export class LessonPlace {
   locate(playback, line) {
     const { steps } = this;
     const isAsked = (index) =>
-      this.dismissed >= index - 1 &&
+      this.read.dismissed >= index - 1 &&
       (playback.showsPast ? steps[index].firstCommand <= line : hasEnded(steps[index - 1], playback.finished));
     const index = steps.findLastIndex((step, index) => index === 0 || hasBegun(step, line) || isAsked(index));
     const step = steps[index];
@@ -47,16 +53,16 @@ export class LessonPlace {
    *  place, so the step that was reached has moved by as many steps as were added before it: that is the `shift`. */
   renumber(shift) {
     const moved = (pages) => (shift < 0 ? pages.slice(-shift) : [...Array(shift), ...pages]);
-    this.dismissed += shift;
-    this.pages = moved(this.pages);
-    this.answerPages = moved(this.answerPages);
+    this.read.dismissed += shift;
+    this.read.pages = moved(this.read.pages);
+    this.read.answerPages = moved(this.read.answerPages);
   }
 
   /** The number of lines that the user has passed, which an edit keeps. Usually these are all the lines that have run.
    *  But a step runs together with the comments of the next question, which count only once it has been asked. */
   get linesPassed() {
-    const [step, next] = [this.steps[this.reached], this.steps[this.reached + 1]];
-    const isAtAnswer = step && next && this.dismissed < this.reached && !this.hasRun(next.firstCommand);
+    const [step, next] = [this.steps[this.read.reached], this.steps[this.read.reached + 1]];
+    const isAtAnswer = step && next && this.read.dismissed < this.read.reached && !this.hasRun(next.firstCommand);
     if (!isAtAnswer) return this.entries.length; // the server counts no line that is waiting
     // Without an answer, the line after the commands is passed too, so that a command that is added to them runs.
     const lastPassed = step.answerLine ?? step.lastCommand + 1;
@@ -76,20 +82,20 @@ export class LessonPlace {
     const { key, firstKey, firstCommand, firstOriginalCommand } = this.steps[index];
     const before = this.entries.slice(0, firstOriginalCommand ?? firstCommand);
     const lastRun = before.findLastIndex(({ state }) => state !== WAITING);
-    this.dismissed = index - 1;
+    this.read.dismissed = index - 1;
     this.actions.selectKey(key ?? firstKey, lastRun);
   }
 
   run(index) {
-    this.dismissed = index - 1;
+    this.read.dismissed = index - 1;
     this.actions.advance();
   }
 
   /** Forgets what the user has read beyond a step that `locate` has returned, so that going on skips no page. */
   returnTo({ index, isOver }) {
-    this.dismissed = index - 1;
-    this.pages.splice(index + 1);
-    this.answerPages.splice(isOver ? index + 1 : index);
+    this.read.dismissed = index - 1;
+    this.read.pages.splice(index + 1);
+    this.read.answerPages.splice(isOver ? index + 1 : index);
     this.actions.selectKey(null);
   }
 
@@ -101,7 +107,7 @@ export class LessonPlace {
       this.ask(index);
       this.actions.goBack(firstOriginalCommand);
     } else {
-      this.dismissed = index - 2;
+      this.read.dismissed = index - 2;
       if (this.hasRun(firstCommand)) this.actions.goBack(firstCommand);
     }
   }

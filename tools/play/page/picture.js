@@ -5,15 +5,15 @@ import {
   clockOffset,
   LINE_HEIGHT,
   labelOffset,
-  layOut,
   PARTITION_RADIUS,
   SERVER_RADIUS,
 } from "./cluster-layout.js";
 import { DISK, drawDisk } from "./disk.js";
-import { svgElement, update } from "./elements.js";
-import { layOutFixed, ringPairs } from "./fixed-layout.js";
+import { byId, svgElement, update } from "./elements.js";
+import { ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
-import { clientLook, linesOfLabel, measureLabels, serverLook } from "./labels.js";
+import { clientLook, linesOfLabel, serverLook } from "./labels.js";
+import { heightForClocks, layOutLegibly } from "./legible-layout.js";
 import { drawNodeClock } from "./node-clock.js";
 
 const EASING_MS = 110; // the time constant with which nodes approach their positions
@@ -24,6 +24,7 @@ const TIMER_RADIUS = SERVER_RADIUS + 5;
 const BEND = 0.15; // of a curved link, relative to its length
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
+const phone = matchMedia("(max-width: 900px)"); // as for phone.css
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
@@ -65,6 +66,7 @@ export class Picture {
   positions = new Map(); // id → where it is
   targets = new Map(); // id → where it is heading
   lines = []; // those of linesOf, each with its element as `node`, and its `halves` as segments
+  drawn = null; // the latest view, but without clocks if they don't fit
   dragged = null; // the id of a client that follows the pointer
 
   constructor(stage) {
@@ -86,9 +88,10 @@ export class Picture {
       ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]) &&
       !this.view.plan === !plan;
     this.view = view;
-    const labels = measureLabels(view, this.size);
-    const { positions, scale } = plan ? layOutFixed(state, plan, this.size, labels) : layOut(state, this.size, labels);
-    Object.assign(this, { targets: positions, scale, labelSizes: labels });
+    const { positions, scale, labels, view: drawn } = layOutLegibly(view, this.size);
+    Object.assign(this, { targets: positions, scale, labelSizes: labels, drawn });
+    byId("cramped").hidden = drawn === view;
+    if (phone.matches) this.stage.style.setProperty("--height-for-clocks", `${heightForClocks(view, this.size)}px`);
     this.stage.classList.toggle("ring", plan?.size > 2);
     this.renderNodes();
     this.renderTimers();
@@ -127,7 +130,8 @@ export class Picture {
     const isRunning = (isClient ? state.clients : state.servers).get(id);
     const clock = showsNodeClocks && isRunning && state.clock(id);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
-    const lines = isLabelled ? labels.flatMap((label) => linesOfLabel(label, this.view, this.labelSizes)) : [];
+    const hasBadge = clock && isLabelled && this.drawn.showsClocks;
+    const lines = isLabelled ? labels.flatMap((label) => linesOfLabel(label, this.drawn, this.labelSizes)) : [];
     if (answer) lines.unshift([`answer ${answer}`, answer]);
     const offset = labelOffset({ isClient, isAbove }, this.labelSizes);
     const top = (isAbove ? -offset - lines.length * LINE_HEIGHT : offset) + 15; // the first baseline
@@ -155,7 +159,7 @@ export class Picture {
       this.view.status.disks && isLabelled && !isClient && drawDisk(this.view, id, diskPlace),
       body,
       showsTimers && isRunning && !isClient && svgElement("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1 }),
-      clock && isLabelled && drawNodeClock(format, clock, earlier.clock(id), clockOffset({ isClient })),
+      hasBadge && drawNodeClock(format, clock, earlier.clock(id), clockOffset({ isClient })),
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
       svgElement(
         "g",

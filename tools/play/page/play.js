@@ -1,8 +1,8 @@
 // The entry point of the page: connects its parts, sends the user's commands, and redraws after every change.
 
+import { guardDoubleClicks } from "../../report/page/clicks.js";
 import { isFocusChosen } from "../../report/page/focus.js";
 import { Caption } from "./caption.js";
-import { forgetFolding } from "./cards.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
@@ -16,20 +16,19 @@ import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 import { bindPresenterKeys } from "./presenter-keys.js";
+import { QUERIES, Queries } from "./queries.js";
 import { RefusedError, subscribe, updateFetcher } from "./requests.js";
 import { isComment, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { QUEUED, RUNNING, START, Timeline, WAITING } from "./timeline.js";
-import { VERSIONS, Versions } from "./versions.js";
+import { forgetScriptChoices, restoreViewState, saveViewState, viewState } from "./view-state.js";
 import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
 const FLASH_MS = 15_000;
 
 let status = {}; // the latest update from the server
-let selectedKey = null; // {key, line}: the user's choice, which holds until the next put or get
-let directedDetail = null; // what the lesson's directions said to show, at the latest redraw
 let flash = null; // a temporary notice
 let isCommandSlow = false;
 let isReplaySlow = false; // whether a new cluster is held up by slow links
@@ -63,10 +62,10 @@ const dialogs = new Dialogs({
   save,
 });
 const inspector = new Inspector(run, () => {
-  if (isFocusChosen()) picture.focus(inspector.id);
+  if (isFocusChosen()) picture.focus(viewState.node);
   select(null);
 });
-const versions = new Versions(scheduleRender);
+const queries = new Queries(scheduleRender);
 const caption = new Caption({
   advance,
   goBack: (lines) => send("go-back", { lines }),
@@ -87,11 +86,11 @@ function run(commands) {
   return sender.run(commands, step && (() => caption.place.returnTo(step)));
 }
 
-/** Runs the next step of a lesson. A double click must not run two. */
+/** Runs the next step of a lesson. Until the server has answered, the button still says Run, and must not run another. */
 async function advance() {
   if (status.isAdvancing) return;
   status.isAdvancing = true;
-  versions.query = null;
+  viewState.query = null;
   if (!(await send("go-on"))) status.isAdvancing = false;
 }
 
@@ -113,6 +112,14 @@ function onKey({ key }) {
   if (key === "Escape" && !byId("dialog").open) playback.skip();
 }
 
+function undo() {
+  return sender.move("undo");
+}
+
+function redo() {
+  return sender.move("redo");
+}
+
 async function save() {
   download(timeline.text);
   await send("saved");
@@ -129,8 +136,8 @@ function toggleClocks() {
   scheduleRender();
 }
 
-function showVersions(words) {
-  return showFailure(versions.ask(words));
+function ask(name, words) {
+  return showFailure(queries.ask(name, words));
 }
 
 function select(id) {
@@ -139,7 +146,7 @@ function select(id) {
 }
 
 function selectKey(key, line = timeline.done - 1) {
-  selectedKey = { key, line };
+  viewState.key = { key, line };
   scheduleRender();
 }
 
@@ -155,7 +162,7 @@ function showFlash(notice) {
  *  put, get or meeting of two writes. */
 function currentKey(entries, keys, step) {
   const lastUse = entries.findLastIndex(({ key }) => key);
-  if (keys.includes(selectedKey?.key) && selectedKey.line >= lastUse) return selectedKey.key;
+  if (keys.includes(viewState.key?.key) && viewState.key.line >= lastUse) return viewState.key.key;
   if (step?.key && (lastUse < step.firstCommand || entries[lastUse].origin !== null)) return step.key;
   const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
   const [meeting] = frames.flatMap(({ notes }) => notes.flatMap(({ meetings = [] }) => meetings));
@@ -167,8 +174,8 @@ function currentView() {
   const { state } = playback;
   const { line } = playback.active ?? playback.frame;
   const step = isLesson() ? caption.place.locate(playback, line) : null;
-  if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail !== TIMESTAMPS;
-  directedDetail = step?.detail;
+  if (step?.detail && step.detail !== viewState.detail) playback.showsClocks = step.detail !== TIMESTAMPS;
+  viewState.detail = step?.detail;
   const { showsClocks } = playback;
   const showsSiblings = step?.detail === TIMESTAMPS ? showsClocks : step?.taught !== TIMESTAMPS;
   const plan = isLesson() ? planLayout(timeline.entries, state) : null;
@@ -178,7 +185,6 @@ function currentView() {
   const command = entries.findLastIndex(({ type }) => type !== "skipped");
   const format = new ClockFormat(state);
   const { state: earlier } = timeline.frames[timeline.endOf(command - 1)] ?? START; // before the latest command
-  const selected = inspector.id;
   return {
     timeline,
     playback,
@@ -197,7 +203,7 @@ function currentView() {
     showsNodeClocks: showsClocks && step?.detail !== WRITE_CLOCKS,
     showsVectors: showsClocks && (!step || step.puller !== undefined),
     showsVerdicts: !step?.isOpen,
-    selected,
+    selected: viewState.node,
     plan,
     step,
   };
@@ -216,7 +222,7 @@ function render() {
   if (isReplayHidden()) return;
   const view = currentView();
   const hasStep = Boolean(view.step);
-  if (document.body.classList.contains("lesson") !== hasStep) byId("legend").open = !hasStep;
+  byId("legend").open = !hasStep || Boolean(viewState.legend);
   document.body.classList.toggle("lesson", hasStep);
   caption.render(view);
   const isRewound = playback.rewound !== null;
@@ -225,7 +231,7 @@ function render() {
   picture.render(view);
   messages.render(view);
   inspector.render(view);
-  versions.render(view);
+  queries.render(view);
   renderControls(view);
   renderWrites(view);
   renderExplanations(view);
@@ -250,7 +256,7 @@ function renderNotices(notices) {
 
 function branchNotice() {
   if (!Number.isInteger(status.branch)) return null;
-  return { text: `The lines after line ${status.branch} were removed.`, label: "Undo", action: () => send("undo") };
+  return { text: `The lines after line ${status.branch} were removed.`, label: "Undo", action: undo };
 }
 
 /** Returns the most important notice about the cluster and the animation, or null. */
@@ -284,7 +290,7 @@ function showConnectionProblem(text) {
 // -- updates from the server ----------------------------------------------------------------------------------
 
 function onHello({ report, lessons, with_gossip: withGossip, commands: scriptCommands }) {
-  const commands = [...scriptCommands, VERSIONS];
+  const commands = [...scriptCommands, ...[...QUERIES.values()].map(({ usage, summary }) => [usage, summary])];
   byId("report").href = report;
   Object.assign(dialogs, { lessons, withGossip, commands });
   update(
@@ -296,17 +302,26 @@ function onHello({ report, lessons, with_gossip: withGossip, commands: scriptCom
 function onUpdate(latest) {
   if (latest.opened !== status.opened) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
-    selectedKey = directedDetail = flash = inspector.id = versions.query = null;
+    flash = null;
+    forgetScriptChoices();
     caption.reset();
-    forgetFolding();
     playback.isPaused = false;
   }
+  const bookmark = !status.opened && restoreViewState(latest);
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
   if (isLesson()) caption.place.follow(timeline.entries, latest.title);
   timeNextLine();
   playback.follow(latest);
+  if (bookmark) restoreControls(bookmark);
+}
+
+function restoreControls(bookmark) {
+  playback.restore(bookmark);
+  byId("speed").value = playback.speed;
+  byId("command").value ||= viewState.drafts.command ?? "";
+  inspector.fillFields(currentView());
 }
 
 /** Sets `isCommandSlow` or `isReplaySlow` if the next line takes long. */
@@ -331,11 +346,13 @@ function onConnection(isConnected) {
   showConnectionProblem(isConnected ? "" : "Connection lost. Retrying… Is daadkvs play still running?");
 }
 
+guardDoubleClicks();
 new Gestures(picture, run, select);
-bindControls(playback, dialogs, { run, save, showVersions, toggleGossip, toggleClocks });
+bindControls(playback, dialogs, { ask, run, save, undo, redo, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
 addEventListener("keydown", onKey);
 addEventListener("resize", scheduleRender);
+addEventListener("pagehide", () => status.opened && saveViewState(status, playback.bookmark));
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 
 try {

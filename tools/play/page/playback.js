@@ -21,6 +21,7 @@ export class Playback {
   isBusy = false;
   replayed = null; // the number of lines that a new cluster is still replaying
   #generation = 0;
+  #edition = 0; // of the script
   #gossips = false; // whether the switch is on
   #countdown = {}; // the `time` that the timers have reached `since` the time of a state
   #isLoading = false; // whether a long script is running
@@ -85,11 +86,40 @@ export class Playback {
     return this.position >= this.timeline.frames.length - 1;
   }
 
-  /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. */
-  follow({ age, kept, lesson, count, gossip }) {
+  /** What a reload needs to show the same. An animation that is playing is skipped. */
+  get bookmark() {
+    const { speed, showsClocks, isPaused, position, rewound } = this;
+    const isHeld = (isPaused || rewound !== null) && this.replayed === null;
+    const place = {
+      position,
+      rewound,
+      lastRepeated: this.#lastRepeated,
+      age: this.#generation,
+      edition: this.#edition,
+    };
+    return { speed, showsClocks, isPaused, place: isHeld ? place : null };
+  }
+
+  /** Returns to a bookmark after the first update. Its place counts only in the same script and cluster. */
+  restore({ place, ...settings }) {
+    Object.assign(this, settings);
+    if (place?.age !== this.#generation || place.edition !== this.#edition) return;
+    Object.assign(this, { position: place.position, rewound: place.rewound });
+    this.#lastRepeated = place.lastRepeated;
+    this.#countdown = {};
+  }
+
+  /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. A change
+   *  of the script returns to the present, and ends a pause that Step began in the past. */
+  follow({ age, edition, kept, lesson, count, gossip }) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
     this.#gossips = gossip;
+    if (edition !== this.#edition && this.showsPast) {
+      if (this.rewound === null) this.isPaused = false;
+      this.#jump(frames.length - 1);
+    }
+    this.#edition = edition;
     if (!this.#generation) {
       this.#jump(frames.length - 1);
       this.#countdown = { since: this.state.time, time: Infinity };
@@ -114,7 +144,7 @@ export class Playback {
     this.#play();
   }
 
-  /** Plays one frame and pauses. From an earlier line, this plays the script again from there. */
+  /** Plays one more frame and pauses. From an earlier line, this plays the script again from there. */
   step() {
     if (this.rewound !== null) {
       const present = this.position;
@@ -123,7 +153,7 @@ export class Playback {
       this.#countdown = {};
     }
     this.isPaused = true;
-    this.#steps = 1;
+    this.#steps++;
     this.#play();
   }
 
@@ -174,6 +204,7 @@ export class Playback {
       else if (this.#isFrozen) break;
       else await this.#playFrame(frame);
     }
+    this.#steps = Math.min(1, this.#steps); // spare ones would play the user's later commands
     this.isBusy = false;
     this.render();
   }
@@ -220,7 +251,7 @@ export class Playback {
     }
     this.active = this.midway = null;
     this.position++;
-    this.#steps = 0;
+    this.#steps = Math.max(0, this.#steps - 1);
     const rest = legs.length ? READING_MS : this.isLesson ? COMMAND_MS : 0;
     this.render();
     await this.#elapse(rest, () => isCancelled() || this.isPaused);

@@ -4,6 +4,7 @@ import { moveFocus } from "../../report/page/focus.js";
 import { moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 import { QUEUED } from "./timeline.js";
+import { viewState } from "./view-state.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
 const MAX_FOLDED_IDS = 8;
@@ -55,7 +56,6 @@ function refusalSummary(timeline, line) {
 export class ScriptList {
   list = byId("lines");
   rows = []; // {signature, node}
-  unfolded = new Set(); // the first lines of the runs that the user has unfolded
 
   /** `onSelect` is called with the index of a line that the user clicks. */
   constructor(onSelect) {
@@ -108,7 +108,7 @@ export class ScriptList {
       const kind = foldingKind(entries[first]);
       while (kind && entries[last + 1] && foldingKind(entries[last + 1]) === kind) last++;
       const canFold = kind !== "#" && last - first + 1 >= MIN_FOLDED;
-      if (kind === "#" || (canFold && !this.unfolded.has(first))) yield { first, last, canFold };
+      if (kind === "#" || (canFold && !viewState.unfolded[first])) yield { first, last, canFold };
       else
         for (let line = first; line <= last; line++)
           yield { first: line, last: line, canFold: canFold && line === first };
@@ -139,9 +139,9 @@ export class ScriptList {
   }
 
   foldButton(line) {
-    const isUnfolded = this.unfolded.has(line);
+    const isUnfolded = Boolean(viewState.unfolded[line]);
     const toggle = () => {
-      if (!this.unfolded.delete(line)) this.unfolded.add(line);
+      viewState.unfolded[line] = !isUnfolded;
       this.render(this.view, this.lastLine);
     };
     const attributes = { class: "fold", tabindex: -1, "aria-label": "Show each line", "aria-expanded": isUnfolded };

@@ -13,6 +13,13 @@ export function showFailure(failure) {
   return !failure;
 }
 
+/** Shows why a request has failed, or removes the previous failure, and returns whether it has succeeded. */
+const reported = (result) =>
+  result.then(
+    () => showFailure(""),
+    (error) => showFailure(error.message),
+  );
+
 export class Sender {
   #pending = Promise.resolve();
 
@@ -34,18 +41,24 @@ export class Sender {
     return this.#enqueueForScript(() => request(path, body));
   }
 
+  /** Sends "undo" or "redo", which may lead from one script to another, and returns whether it succeeded. */
+  move(path) {
+    return reported(this.replace(path));
+  }
+
   /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
-   *  were accepted. `commands` is a list of lines or a builder (see commands.js).
+   *  were accepted. `commands` is a list of texts or a builder (see commands.js). The timeline then has their lines.
    *
    *  The lines after a selected one are removed. With `onReturn`, they wait instead, and it is called once they do. */
   run(commands, onReturn) {
     const { timeline, playback } = this;
-    const { age } = this.status();
+    const { age, edition } = this.status();
     const { frame, rewound } = playback;
     const linesIn = (state) => (Array.isArray(commands) ? commands : commands(state, timeline));
     if (rewound === null && !playback.isPaused) playback.skip();
     return this.#enqueueForScript(async () => {
-      const isEarlier = rewound !== null && age === this.status().age; // in a new cluster, that line is the present
+      // A new cluster, or a change of the script, has returned the page to the present.
+      const isEarlier = rewound !== null && age === this.status().age && edition === this.status().edition;
       const lines = linesIn(isEarlier ? frame.state : timeline.expected);
       if (!lines.length) {
         if (linesIn(frame.state).length) throw new Error(OUTDATED);
@@ -53,6 +66,7 @@ export class Sender {
         await request("do", { lines, back_to: frame.line + 1 });
         onReturn();
       } else await request("do", { lines, after: isEarlier ? frame.line + 1 : null });
+      await this.catchUp();
     });
   }
 
@@ -64,10 +78,7 @@ export class Sender {
       if (opened && opened !== this.status().opened) throw new Error(REPLACED);
       await task();
     });
-    return result.then(
-      () => showFailure(""),
-      (error) => showFailure(error.message),
-    );
+    return reported(result);
   }
 
   #enqueue(task) {

@@ -81,13 +81,17 @@ export class Timeline {
     return { version, key, value, server, clock: this.clocks.get(version) ?? {}, ...colour };
   }
 
-  /** Returns "before" if an older write happened before a newer one, or "concurrent". See ../write_relations.py. */
+  /** Returns "before" if an older write happened before a newer one, or "concurrent". The server says which (see
+   *  ../write_relations.py), unless the two are too far apart for it to have compared them. */
   relation(older, newer) {
-    return this.relations.get(newer)?.[older];
+    const [one, other] = [this.clocks.get(older), this.clocks.get(newer)];
+    if (older >= newer || !one || !other) return undefined;
+    return this.relations.get(newer)?.[older] ?? (isSameClock(merge(one, other), other) ? "before" : "concurrent");
   }
 
   /** Returns the {state, meetings} after a server has received some versions. A meeting is the {held, incoming} versions
-   *  of a key. The cluster reports only where a command ends, so this derives the hops on the way. */
+   *  of a key, and whether the older one `isKept` in the end. The cluster reports only where a command ends, so this
+   *  derives the hops on the way. */
   receive(before, server, versions) {
     const meetings = [];
     let state = before.withLogged(server, versions);
@@ -99,7 +103,8 @@ export class Timeline {
       const kept = all.filter((one) => !all.some((other) => this.relation(one, other) === "before"));
       state = state.withSiblings(server, [[key, kept]]);
     }
-    return { state, meetings };
+    const holds = (version) => state.siblings(server, this.write(version).key).includes(version);
+    return { state, meetings: meetings.map((one) => ({ ...one, isKept: holds(Math.min(one.held, one.incoming)) })) };
   }
 
   /** Returns the versions that a put makes obsolete on any server, although its client has not read or written them. */

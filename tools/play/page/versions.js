@@ -1,10 +1,8 @@
-// The answer to the command `versions`, in the panel. It is not part of the script, and follows the cluster on the screen.
+// The query `versions` (see queries.js), which lists what a server holds or a client remembers.
 
 import { abridged } from "../../report/page/omissions.js";
 import { swatch } from "./colours.js";
-import { button, byId, element, paragraph, shorten, update } from "./elements.js";
-
-export const VERSIONS = ["versions id [key]", "show a node's vector clock, and its values with their siblings"];
+import { element, paragraph, shorten } from "./elements.js";
 
 const MAX_KEYS = 20;
 
@@ -14,7 +12,8 @@ function contents({ stores, sessions }, id) {
   return [...(stores.get(id) ?? remembered)].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-function answer({ state, timeline, format }, { id, key }) {
+function answer({ state, timeline, format }, [digits, key]) {
+  const id = BigInt(digits).toString();
   const [kind, peers] = state.servers.has(id) ? ["Server", state.servers.get(id)] : ["Client", state.clients.get(id)];
   if (peers === undefined) return element("p", { class: "error" }, `There is no server or client ${id}.`);
   if (!peers) return element("p", { class: "error" }, `${kind} ${id} is not running.`);
@@ -34,32 +33,9 @@ function answer({ state, timeline, format }, { id, key }) {
   ];
 }
 
-export class Versions {
-  query = null; // {id, key}
-
-  constructor(redraw) {
-    this.redraw = redraw;
-  }
-
-  /** Takes the words after `versions`. Returns an error message, or "" if they are valid. */
-  ask([id = "", key, ...rest]) {
-    if (!/^\d+$/.test(id) || rest.length) return `usage: ${VERSIONS[0]}`;
-    this.#show({ id: BigInt(id).toString(), key });
-    requestAnimationFrame(() => byId("versions").scrollIntoView({ block: "nearest" }));
-    return "";
-  }
-
-  #show(query) {
-    this.query = query;
-    this.redraw();
-  }
-
-  render(view) {
-    const { query } = this;
-    byId("versions").hidden = !query;
-    if (!query) return;
-    const close = button("×", () => this.#show(null), { "aria-label": "Close" });
-    const heading = element("h2", {}, shorten(`versions ${query.id} ${query.key ?? ""}`, 30), close);
-    update(byId("versions"), heading, answer(view, query));
-  }
-}
+export const versions = {
+  usage: "versions id [key]",
+  summary: "show a node's vector clock, and its values with their siblings",
+  accepts: (words) => /^\d+$/.test(words[0]) && words.length <= 2,
+  answer,
+};

@@ -2,9 +2,8 @@
 // that shows only timestamps, it lists those. While a question is open, it lists only clocks and timestamps.
 
 import { card } from "./cards.js";
-import { isSameClock, merge } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { byId, element, shorten, update } from "./elements.js";
+import { byId, element, paragraph, shorten, update } from "./elements.js";
 
 const RECENT = 5; // older writes are listed only while a server holds them
 const MAX_NAMES_LENGTH = 20;
@@ -23,11 +22,24 @@ function summarize(writes) {
       );
 }
 
-/** Returns whether two writes are concurrent, also if one is too old for the server to have compared them. */
-function areConcurrent(timeline, one, other) {
-  const [older, newer] = one.version < other.version ? [one, other] : [other, one];
-  const relation = timeline.relation(older.version, newer.version);
-  return relation ? relation === "concurrent" : !isSameClock(merge(older.clock, newer.clock), newer.clock);
+const areConcurrent = (timeline, { version: one }, { version: other }) =>
+  timeline.relation(Math.min(one, other), Math.max(one, other)) === "concurrent";
+
+/** Says what has become of the other writes to a key, once every running server shows the latest. `held` has the versions
+ *  that those servers hold. Only the clocks say what is replaced, since a concurrent write may be on a dead server. */
+function verdict(timeline, all, held) {
+  const winner = all.at(-1);
+  const name = element("em", {}, shorten(winner.value));
+  const rivals = all.filter((write) => areConcurrent(timeline, write, winner));
+  if (!rivals.length) return paragraph(name, " has replaced all the others.");
+  const isReplaced = ({ version }) => rivals.some((other) => timeline.relation(version, other.version) === "before");
+  const kept = rivals.filter(({ version }) => held.has(version));
+  const absent = rivals.filter((write) => !held.has(write.version) && !isReplaced(write));
+  return paragraph(
+    [name, ` has won by its timestamp (line ${winner.version}).`],
+    kept.length && [` Kept as ${kept.length > 1 ? "siblings" : "a sibling"}: `, summarize(kept), "."],
+    absent.length && [" Not replaced, but on no running server: ", summarize(absent), "."],
+  );
 }
 
 const timestamped = (write) =>
@@ -56,21 +68,13 @@ export function renderWrites(view) {
   if (!showsVerdicts) return show(format.table(plain, "timestamp"));
   const rivals = (write) => all.filter((other) => other !== write && areConcurrent(timeline, write, other));
   const rows = plain.map((row, index) => ({ ...row, remark: summarize(rivals(listed[index])) }));
-  const { value, version } = all.at(-1);
+  const { version } = all.at(-1);
   const agrees = (id) => state.held(id, key) === version && state.siblings(id, key).length === held.size;
   const hasWon = all.length > 1 && held.size > 0 && state.running.every(agrees);
-  const losers = listed.filter((write) => held.has(write.version) && write.version !== version);
-  const reason = losers.length
-    ? [
-        ` has won by its timestamp (line ${version}). Kept as ${losers.length > 1 ? "siblings" : "a sibling"}: `,
-        summarize(losers),
-        ".",
-      ]
-    : " has replaced all the others.";
   const hasRivals = rows.some(({ remark }) => remark !== "–");
   show(
     format.table(rows, "concurrent with"),
-    hasWon && element("p", {}, element("em", {}, shorten(value)), reason),
+    hasWon && verdict(timeline, all, held),
     hasRivals && element("p", { class: "faint" }, "Concurrent: each clock is ahead in some entry."),
   );
 }

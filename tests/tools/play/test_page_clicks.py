@@ -1,0 +1,144 @@
+"""A double click or tap does what one click does."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from support.clicks import double_click, time_presses
+from support.play_page import PHONE, centre, drag, expect, middle, open_lesson, shown, texts, visited
+from support.playing import INITIAL_LINES, PlayProcess
+
+SCROLL_AND_FOCUS = "[scrollY, document.activeElement.outerHTML, `${getSelection()}`]"
+
+
+@pytest.mark.parametrize(("name", "device"), [("chromium", "mouse"), ("chromium", "finger"), ("firefox", "mouse")])
+def test_double_click_only_selects(
+    request: pytest.FixtureRequest, playwright: Any, play: PlayProcess, name: str, device: str
+) -> None:
+    viewport = {"width": 768, "height": 730} if device == "mouse" else {"width": 390, "height": 600}
+    options = {"has_touch": True, "is_mobile": True} if device == "finger" else {}
+    with visited(
+        request.getfixturevalue(name), play.address, viewport=viewport, reduced_motion="reduce", **options
+    ) as page:
+        open_lesson(page, play, "2-sessions")
+        press, slip = (page.mouse.click, 3) if device == "mouse" else (page.touchscreen.tap, 12)
+        lines = play.lines()
+        for node in (0, 1, 10, 11):
+            page.evaluate("scrollTo(0, 0)")
+            x, y = centre(page, node)
+            press(x, y)
+            shown(page)
+            state = page.evaluate(SCROLL_AND_FOCUS)
+            time_presses(page, 450)
+            press(x + slip, y + slip)
+            shown(page)
+            assert page.locator("#inspector h2", has_text=f" {node}").is_visible()
+            assert (page.evaluate(SCROLL_AND_FOCUS), play.lines()) == (state, lines)
+        assert state[0] > 0
+
+
+@pytest.mark.parametrize(
+    ("presses", "clicks"),
+    [
+        pytest.param([(150, 0, 2)], 1, id="double"),
+        pytest.param([(150, 0, 2), (150, 0, 3)], 1, id="triple"),
+        pytest.param([(800, 0, 2)], 1, id="slow system setting"),
+        pytest.param([(450, 4, 1)], 1, id="slipped"),
+        pytest.param([(550, 4, 1)], 2, id="later"),
+        pytest.param([(150, 20, 1)], 2, id="elsewhere"),
+        pytest.param([(300, 0, 2), (300, 0, 3)], 2, id="steady clicking"),
+    ],
+)
+def test_only_a_double_click_is_ignored(page: Any, presses: list[tuple[int, int, int]], clicks: int) -> None:
+    """A button covers the window. Each later press has its delay, its distance from the first, and its count."""
+    page.evaluate("""() => {
+        window.cover = document.body.appendChild(document.createElement("button"));
+        Object.assign(cover.style, {position: "fixed", inset: 0, width: "100%", height: "100%", zIndex: 99});
+        Object.assign(cover, {clicks: 0, onclick: () => cover.clicks++});
+    }""")
+    for delay, slip, count in [(1000, 0, 1), *presses]:
+        time_presses(page, delay)
+        page.mouse.move(100 + slip, 100)
+        page.mouse.down(click_count=count)
+        page.mouse.up(click_count=count)
+    assert page.evaluate("cover.clicks") == clicks
+    page.keyboard.press("Enter")
+    assert page.evaluate("cover.clicks") == clicks + 1
+
+
+def test_second_press_on_a_page_that_does_not_scroll(chromium: Any, play: PlayProcess) -> None:
+    """It may slip off the node, or else drag it."""
+    with visited(chromium, play.address, reduced_motion="reduce") as page:
+        shown(page, INITIAL_LINES)
+        x, y = centre(page, 10)
+        top = y
+        while page.evaluate("point => Boolean(document.elementFromPoint(...point).closest('[data-id]'))", [x, top]):
+            top -= 1
+        time_presses(page, 1000, 100, 100)
+        page.mouse.click(x, top + 4)
+        page.mouse.click(x, top - 4)
+        shown(page)
+        assert page.locator("#inspector h2", has_text="Client 10").is_visible()
+        drag(page, (x, top + 4), centre(page, 2))
+        shown(page, INITIAL_LINES + 2)
+        assert play.lines()[INITIAL_LINES:] == ["createConnection 10 2", "breakConnection 10 0"]
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_controls_act_once(page: Any, play: PlayProcess) -> None:
+    def check(point: tuple[float, float], *added: str) -> None:
+        lines = [*play.lines(), *added, "# end"]
+        double_click(page, point)
+        page.fill("#command", "# end")  # the page sends its requests in order
+        page.press("#command", "Enter")
+        page.locator("#lines li:last-child", has_text="end").wait_for()
+        shown(page, len(lines))
+        assert play.lines() == lines
+
+    (x1, y1), (x2, y2) = centre(page, 0), centre(page, 1)
+    check(((x1 + x2) / 2, (y1 + y2) / 2), "breakConnection 0 1")
+    for node, label, line in (
+        (1, "Kill", "killServer 1"),
+        (2, "Cut 3", "breakConnection 2 3"),
+        (10, "Put", "put 10 colour gold"),
+    ):
+        page.mouse.click(*centre(page, node))
+        check(middle(page, f"#inspector button:text-is('{label}')"), line)
+    check(middle(page, "#add-server"), "joinServer 5")
+    check(middle(page, "#clocks"))
+    assert page.is_checked("#clocks")
+    open_lesson(page, play, "first-steps")
+    double_click(page, middle(page, "#go-on"))
+    assert page.inner_text("#go-on") == "Run"
+
+
+def test_double_click_selects_a_word(page: Any) -> None:
+    page.fill("#command", "word")
+    page.dblclick("#command", position={"x": 20, "y": 15})
+    assert page.evaluate("[command.selectionStart, command.selectionEnd]") == [0, 4]
+
+
+def test_double_tap_acts_once(chromium: Any, play: PlayProcess) -> None:
+    with visited(chromium, play.address, viewport=PHONE, has_touch=True, is_mobile=True) as page:
+        shown(page, INITIAL_LINES)
+        x, y = middle(page, "#clocks")
+        time_presses(page, 1000, 450)
+        for slip in (0, 15):
+            page.touchscreen.tap(x + slip, y)
+        page.tap("#lessons")  # its click comes after theirs
+        page.locator("dialog").wait_for()
+        shown(page)
+        assert page.is_checked("#clocks")
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_quick_clicks_on_step_all_count(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do(*(f"put 10 k {number}" for number in range(5)))))
+    page.click("#lines :text('k 0')")
+    page.select_option("#speed", "1")
+    time_presses(page, 1000, 100, 100)
+    page.click("#step", click_count=3)
+    shown(page)
+    assert texts(page, "#playing") == ["line 12: put 10 k 3"]
+    expect(page, "#notice", "Paused")

@@ -1,0 +1,61 @@
+"""A reload shows what the page showed before."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from support.play_page import centre, enter, expect, open_lesson, press, shown
+from support.playing import PlayProcess
+
+pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+
+SCREEN = """() => [
+    document.body.innerText.replace(announcement.innerText, ""),
+    [...document.querySelectorAll("input, select")].filter((node) => node.offsetWidth).map(({value}) => value),
+    [...document.querySelectorAll("[aria-checked=true]")].map(({textContent}) => textContent),
+]"""
+
+
+def assert_reload_changes_nothing(page: Any) -> None:
+    shown(page)
+    before = page.evaluate(SCREEN)
+    page.reload()
+    page.locator("#lines code").first.wait_for()
+    shown(page)
+    assert page.evaluate(SCREEN) == before
+
+
+def test_every_screen_of_a_lesson(page: Any, play: PlayProcess) -> None:
+    """This lesson has questions and answers of several pages, and directions that switch the clocks."""
+    open_lesson(page, play, "shopping-cart")
+    page.click("#legend summary")
+    page.click("#clocks")
+    while (label := page.inner_text("#go-on")) != "Next lesson":
+        assert_reload_changes_nothing(page)
+        press(page, "PageDown", "Next" if label == "Run" else "Next|Run")
+
+
+def test_choices_and_typed_text(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k one", "put 10 j two", "get 10 k", "put 10 j three", "put 10 j four")))
+    enter(page, "why")
+    for control in ("#clocks", ".fold", "#keys :text('k')"):
+        page.click(control)
+    shown(page)
+    page.mouse.click(*centre(page, 11))
+    page.fill("[name=value]", "hel")
+    page.fill("#command", "put 10")
+    for control in ("#lines :text('j two')", "#step", "#pause"):
+        page.click(control)
+        assert_reload_changes_nothing(page)
+
+
+def test_view_of_another_script_is_not_restored(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "first-steps")
+    press(page, "PageDown", "Run")
+    page.goto(f"http://{play.host}/play.css")
+    play.post("lesson", name="first-steps")
+    page.goto(play.address)
+    expect(page, "#topic", "First steps")
+    shown(page, len(play.until_done()))
+    assert page.inner_text("#go-on") == "Next"
