@@ -131,6 +131,7 @@ from formats.wal import (
     RecordKind,
     Scan,
     StorageError,
+    UncertainAppendError,
     batch_body,
     create_file,
     file_header,
@@ -354,7 +355,8 @@ class Storage:
         """Log a delta so that it survives a crash of this process, and with fsync "always" a power loss too.
 
         *source* must not contain the delta yet, because a snapshot of it may be taken. A *batch* number lets
-        `cut_batch` remove the delta after a crash. Raises StorageError, with nothing appended.
+        `cut_batch` remove the delta after a crash. Raises StorageError, with nothing appended unless it is an
+        UncertainAppendError.
         """
         if self._persistent and self._generations.log.is_detached():
             raise StorageError(f"{self._generations.log.path}: deleted or moved while the server was running")
@@ -364,7 +366,13 @@ class Storage:
             raise StorageError(f"{self._generations.log.path}: {os.strerror(errno.ENOSPC)}")
         self._log_timestamp(source)
         kind, body = (RecordKind.DELTA, delta) if batch is None else (RecordKind.BATCH, batch_body(batch, delta))
-        self._generations.log.append(kind, body, self._fsync == "always")
+        log = self._generations.log
+        try:
+            log.append(kind, body, self._fsync == "always")
+        except StorageError as error:
+            if log.has_unsynced_leftover:  # it stays until `renew` succeeds
+                raise UncertainAppendError(str(error)) from error
+            raise
 
     def _log_timestamp(self, source: SnapshotSource, sync: bool = False) -> None:
         """Record the largest timestamp of *source*, if that is due. Raises StorageError."""

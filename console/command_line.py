@@ -234,7 +234,7 @@ def _add_server_options(parser: argparse.ArgumentParser) -> None:
         "--fsync",
         choices=("always", "interval", "never"),
         help="when to fsync the write-ahead log: before each acknowledgement, once per second, or never; "
-        f"acknowledged writes always survive a killed server (default: {Arguments.fsync})",
+        "acknowledged writes always survive a killed server (default: always with --data-dir, otherwise never)",
     )
     parser.add_argument(
         "--timeout",

@@ -28,6 +28,7 @@ class Arguments:
     data_dir: Path | None = None
     gossip_interval = INTERVAL_SECONDS
     fsync = "never"
+    """`make_settings` makes it "always" for persisted data, unless it is given."""
     timeout = TIMEOUT_SECONDS
     json = False
     record = False
@@ -135,9 +136,11 @@ def _make_engine(arguments: Arguments) -> Engine | None:
 
 
 def make_settings(arguments: Arguments, interactive: bool) -> Settings:
-    """Derive the settings from the options, choosing a seed if none was given. Raises StartupError."""
+    """Derive the settings from the options, and fill in the seed and --fsync. Raises StartupError."""
     if arguments.seed is None:
         arguments.seed = int.from_bytes(os.urandom(4))
+    if arguments.data_dir and not arguments.is_given("fsync"):
+        arguments.fsync = "always"
     return Settings(
         data_directory=arguments.data_dir and absolute(arguments.data_dir),
         gossip_interval=arguments.gossip_interval,

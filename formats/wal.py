@@ -72,10 +72,14 @@ BLOCK_BYTES = 4 << 10
 
 
 class StorageError(Exception):
-    """A file operation failed, and nothing was stored. The message names the file and the reason."""
+    """A file operation failed. The message names the file and the reason."""
 
     def __init__(self, text: str) -> None:
         super().__init__(printable(text))
+
+
+class UncertainAppendError(StorageError):
+    """A record could be neither synced nor removed, so a recovery may find it."""
 
 
 def printable(text: str) -> str:
@@ -400,6 +404,11 @@ class RecordFile:
         self.size += len(record)
         if sync:
             self.synced = self.size
+
+    @property
+    def has_unsynced_leftover(self) -> bool:
+        """Whether the file may end in a whole record whose sync has failed, and that could not be removed."""
+        return self.failure is not None and self._dirty_tail
 
     def is_detached(self) -> bool:
         """Check whether the file has been deleted, moved or replaced, so that recovery would not find new records."""

@@ -66,7 +66,7 @@ class Log(Protocol):
     """The write-ahead log. `storage.Storage` implements it."""
 
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
-        """Append *delta*, tagged with its *batch* id if it has one. If this raises, nothing was appended.
+        """Append *delta*, tagged with its *batch* id if it has one. If this raises, the change must not be applied.
 
         *source* is the replica before the change, in case the log needs to be compacted into a snapshot.
         """

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 
 from formats.messages import Operation
-from formats.wal import StorageError
+from formats.wal import StorageError, UncertainAppendError
 from protocol.batch import ServerBatch
 from protocol.peer import Peer
 from rpc import store_events
@@ -52,12 +52,14 @@ class BatchParticipant:
         batch = self._peer.batches.open(batch_id, members)
         if batch is None:
             return None
-        if batch.add(session, operations):
-            self._prepare_complete(batch, has_sync_failure)
-        else:
-            self._wait(self._closed, lambda: batch.closed)
-        batch.close()
-        self._closed.notify_all()
+        try:
+            if batch.add(session, operations):
+                self._prepare_complete(batch, has_sync_failure)
+            else:
+                self._wait(self._closed, lambda: batch.closed)
+        finally:
+            batch.close()
+            self._closed.notify_all()
         return batch.replies.get(session)
 
     def _prepare_complete(self, batch: ServerBatch, has_sync_failure: bool) -> None:
@@ -66,6 +68,8 @@ class BatchParticipant:
             return  # only a put that runs alone can report this
         try:
             decision = self._peer.prepare_batch(batch)
+        except UncertainAppendError:
+            raise  # the master then kills this server, and removes the batch from its log
         except (StorageError, LatePutError):
             return
         self._after_append()

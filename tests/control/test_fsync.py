@@ -16,7 +16,7 @@ from support.incarnations import run_python
 from support.sync_journal import NO_PERIODIC_SYNC, RECORDER, SyncJournal, install_host_python
 
 from formats.wal import RecordKind, Scan
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
 from tools.dev.lab_cluster import LabCluster, LabMasterProcess
 
 JOIN = f"{PADDING}joinServer 0\njoinClient 5 0\n"
@@ -47,10 +47,48 @@ def appends(master: MasterProcess, log: Path) -> Iterator[str]:
         yield name
 
 
-def test_always_syncs_before_acknowledging(journal: SyncJournal, log: Path) -> None:
-    with journal.start_master(*options(log, "always")) as master:
+def test_data_dir_syncs_before_acknowledging(journal: SyncJournal, log: Path) -> None:
+    with journal.start_master(f"--data-dir={log.parents[1]}", "--gossip-interval=0") as master:
         for name in appends(master, log):
             assert journal.covers(log), name
+
+
+def test_temporary_stores_sync_nothing(journal: SyncJournal, tmp_path: Path) -> None:
+    with journal.start_master() as master:
+        assert master.do(f"{JOIN}put 5 k v").errors == []
+    assert (tmp_path / "journal").read_text() == ""
+
+
+FAILING_DISK = """
+import errno
+def failing(call):
+    def wrapper(fd, *arguments):
+        if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_RDWR and b"cancelled" in os.pread(fd, 1 << 16, 0):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return call(fd, *arguments)
+    return wrapper
+for name in {names}:
+    setattr(os, name, failing(getattr(os, name)))
+"""
+"""The named calls fail on a file that holds the word "cancelled"."""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_batch", [False, True], ids=["alone", "batched"])
+@pytest.mark.parametrize("names", [["fsync"], ["fsync", "ftruncate"]], ids=["removed", "stuck"])
+def test_only_an_uncertain_put_returns(journal: SyncJournal, log: Path, names: list[str], is_batch: bool) -> None:
+    data = f"--data-dir={log.parents[1]}"
+    with journal.start_master(data, setup=FAILING_DISK.format(names=names)) as master:
+        master.do(f"{JOIN}put 5 order open")
+        errors = master.do("put 5 order cancelled\n" * (1 + is_batch)).errors
+        if not is_batch:
+            assert master.do("get 5 order").lines == ["order:open"]
+    is_uncertain = "ftruncate" in names and not is_batch  # the master removes a batch, or has the next start do so
+    assert errors and all(("uncertain: " in error) == is_uncertain for error in errors), errors
+    assert "Input/output error" in errors[0]
+    assert run("joinServer 0\nprintStore 0\n", data).stdout == (
+        b"order:cancelled\n" if is_uncertain else b"order:open\n"
+    )
 
 
 def test_interval_keeps_syncing(journal: SyncJournal, log: Path) -> None:
@@ -156,7 +194,7 @@ def test_agent_syncs_its_directory_and_a_truncation(fresh_cluster: LabCluster) -
     python = install_host_python(fresh_cluster, RECORDER.format(journal="/tmp/home/journal"))
     home = fresh_cluster.workers[0].path("/tmp/home")
     journal = SyncJournal(home / "journal")
-    arguments = python, "--data-dir=/tmp/home/new/data", "--timeout=60"
+    arguments = python, "--data-dir=/tmp/home/new/data", "--fsync=never", "--timeout=60"
     with LabMasterProcess(fresh_cluster, *arguments, "--gossip-interval=0") as master:
         assert_syncs_a_truncation(master, journal, home / "new/data/server-0/log.0")
     assert journal.covers(home / "new")

@@ -104,7 +104,7 @@ def test_header(tmp_path: Path) -> None:
     assert header == {
         "history": 1,
         "gossip_interval": 0.5,
-        "fsync": "never",
+        "fsync": "always",
         "timeout": 10.0,
         "pipeline": False,
         "kept_stores": True,

@@ -29,7 +29,7 @@ from vector_clock import NodeClock, VectorClock, Version
 
 OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
     (Stored(3, 7), ["stored", 3, 7]),
-    (UncertainPut(7), ["uncertain", 7]),
+    (UncertainPut(7, "why"), ["uncertain", 7, "why"]),
 ]
 OF_GETS: list[tuple[OperationOutcome, list[object]]] = [
     (Value(b"v", 3, 7, has_siblings=True), ["value", b"v", 3, 7, True]),
