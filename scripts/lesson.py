@@ -36,6 +36,7 @@ from scripts import check, report
 from scripts.generate import add_options
 from scripts.shared import ROOT, make_parser, run_main
 from scripts.stopping import SignalRelay, deferred_signals
+from tools.report.paths import short_names
 from tools.workload import Workload, WorkloadPlan
 
 DEFAULT_WORKLOAD = (
@@ -72,7 +73,7 @@ def _teach(folder: Path, name: str | None) -> int:
     if status not in (0, 1):
         return status
     page, history = folder / "report.html", folder / "history"
-    title = "standard input" if name == "-" else name or "a random script"
+    title = "standard input" if name == "-" else short_names([name])[name] if name else "a random script"
     report_options = [f"--title={title}", f"--history={history}", f"--script={folder / 'script'}"]
     if failed := report.main([f"--output={page}", *report_options, "--", str(folder / "trace")]):
         return failed

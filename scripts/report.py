@@ -35,6 +35,7 @@ from scripts.shared import make_parser, open_in_browser, progress_if_slow, run_m
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
 from tools.report.html_page import comparison, page
+from tools.report.paths import short_names
 from tools.report.shiviz import shiviz
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
@@ -140,7 +141,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         if options.shiviz:
             _write(options.shiviz, _convert(folder, _shiviz_log))
         if others:
-            names = (str(folder), str(others[0]))
+            short = short_names(map(str, options.folders))
+            names = (short[str(folder)], short[str(others[0])])
             title = options.title or " and ".join(names)
             first, second = (_convert(path, build_timeline) for path in options.folders)
             _write(output or Path("report.html"), comparison(first, second, title, names))

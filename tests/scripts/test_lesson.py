@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from support import forking
+from support.pages import data_of
 
 from tools.dev.driver import ROOT
 
@@ -40,3 +41,17 @@ def test_script_from_stdin(tmp_path: Path) -> None:
         "Report: lesson/report.html\nOutput: lesson/printed\nHistory: lesson/history\nvalid"
     )
     assert "<title>standard input</title>" in (tmp_path / "lesson" / "report.html").read_text("utf-8")
+
+
+@pytest.mark.long
+def test_titles_have_no_folders(tmp_path: Path) -> None:
+    (tmp_path / "mine.txt").write_text("joinServer 0\n")
+    for command in (
+        ["lesson.py", f"{tmp_path}/mine.txt", "-o", f"{tmp_path}/a"],
+        ["report.py", f"{tmp_path}/a/trace", f"{tmp_path}/a/trace", "-o", "two.html"],
+    ):
+        program = str(ROOT / "scripts" / command[0])
+        forking.run([sys.executable, program, *command[1:]], cwd=tmp_path, capture_output=True, check=True)
+    for page, title in ((tmp_path / "a" / "report.html", "mine.txt"), (tmp_path / "two.html", "trace and trace")):
+        assert f"<title>{title}</title>" in page.read_text("utf-8")
+        assert str(tmp_path) not in page.read_text("utf-8") + data_of(page)
