@@ -33,7 +33,17 @@ PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
 _OLDEST_VERSIONS = {"rpyc": (5, 2), "msgpack": (1, 0)}
 """Older versions can be imported, but fail in use. pyproject.toml asks for newer ones, which are the tested ones."""
 
-_EXTRAS = ("cryptography", "dask", "distributed", "hypothesis", "junitparser", "matplotlib", "mkdocs", "playwright")
+_EXTRAS = (
+    "charset_normalizer",
+    "cryptography",
+    "dask",
+    "distributed",
+    "hypothesis",
+    "junitparser",
+    "matplotlib",
+    "mkdocs",
+    "playwright",
+)
 """The packages that only some options and tools import."""
 
 _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")

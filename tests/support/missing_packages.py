@@ -13,7 +13,7 @@ import pytest
 
 from console import environment
 
-PACKAGES = (*environment.OPTIONAL, "hypothesis", "jsonschema", "pyte")
+PACKAGES = (*environment.OPTIONAL, "charset_normalizer", "hypothesis", "jsonschema", "pyte")
 
 _REASON = "needs the package "
 
