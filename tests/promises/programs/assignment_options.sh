@@ -65,6 +65,7 @@ printf '[defaults]\ncheck = "guarantees"\n' > suite/tests.toml
 try grade suite --submissions lenient --fail-under 100
 printf 'allow_err_key = true\nseparate_processes = true\n' >> suite/tests.toml
 cp -r lenient other
+rm marks.json
 printf 'submission,name,id,login\nlenient,Ann Lee,104,alee\nother,Ann Lee,105,alee2\n' > class.csv
 try grade suite --submissions lenient other --class class.csv --json marks.json --feedback pages --fail-under 100
 grep -q "Needs your attention" printed && echo "needs attention"

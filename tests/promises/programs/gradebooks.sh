@@ -65,6 +65,7 @@ grade --submissions ids/* --class canvas.csv --gradebook by-id.csv --column 71
 cat by-id.csv
 submit numbers/11/master.py "$half"
 submit numbers/13/master.py "$right"
+rm worksheet.csv
 grade --submissions numbers/* --class moodle.csv --gradebook worksheet.csv
 cat worksheet.csv
 
@@ -88,5 +89,6 @@ END
 grade --submissions kvs prompting --json marks.json
 python marks.py
 printf '[defaults]\ncheck = "guarantees"\ndurable = true\nclient_cache = false\n' > lessons/tests.toml
+rm marks.json
 grade --submissions kvs wrong --json marks.json
 python marks.py

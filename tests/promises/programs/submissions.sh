@@ -45,7 +45,7 @@ marks = json.load(open("marks.json"))
 assert isinstance(marks["problems"], list)
 for one in marks["submissions"]:
     assert isinstance(one["notes"], list) and one["seconds"] >= 0
-    print(one["name"], float(one["score"]), float(one["max_score"]), "problem:", one["problem"] is not None)
+    print(one["name"], None if one["score"] is None else float(one["score"]), float(one["max_score"]), "problem:", one["problem"] is not None)
     if one["problem"] is None:
         print("  build:", one["build"] and "compiled" in one["build"])
         for test in one["tests"]:
@@ -62,7 +62,8 @@ grade() {
 }
 grade --submissions handed-in/* alone.py --csv marks.csv --feedback pages
 echo "status $status"
-cat marks.csv
+sed 's/,suite .*/,/' marks.csv
+rm marks.csv
 grep -l blue pages/wrong.html
 ls pages/zipped.html pages/built.html
 grade --submissions broken incomplete
