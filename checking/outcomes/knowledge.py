@@ -119,13 +119,6 @@ class Knowledge:
         """Return the first time after *time* at which a server may learn something, or infinity."""
         return min(self._lower.next_change(server, time), _first_after(self._times.get(server, ()), time))
 
-    def periods(self, server: int, start: int, until: int) -> Iterator[tuple[int, int, int]]:
-        """Yield (start, last instant, knowledge) for each period between two times in which a server learns nothing."""
-        while start <= until:
-            last = int(min(self.next_change(server, start) - 1, until))
-            yield start, last, self.at(server, start)
-            start = last + 1
-
 
 class Projection:
     """A plan restricted to some of its puts.
@@ -183,6 +176,11 @@ class Projection:
         members = barriers[index - 1].components[0] if index else frozenset()
         end = barriers[index].time if index < self._barrier_count else math.inf
         return Epoch(start, members, self.written(start), end)
+
+    def uncertain_barrier(self, time: int) -> Stabilize | None:
+        """Return the first barrier that starts no epoch, if it lies before *time*."""
+        barriers = self.plan.barriers[self._barrier_count : self._barrier_count + 1]
+        return barriers[0] if barriers and barriers[0].time < time else None
 
     def knowledge(self, exchanges: Chain, time: int) -> Knowledge:
         """Return what the servers know up to *time*, given the exchanges of that time's epoch."""

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
 from checking.outcomes.knowledge import Chain, Knowledge, Projection, ScheduledExchange, after_newest
+from checking.outcomes.network import Network
 from checking.outcomes.plan import Interval
 
 Result = TypeVar("Result")
@@ -40,6 +41,7 @@ class PathFinder(Generic[Result]):
 
     def __init__(
         self,
+        network: Network,
         projection: Projection,
         knowledge: Knowledge,
         attempt: Callable[[Chain], Result | None],
@@ -54,7 +56,7 @@ class PathFinder(Generic[Result]):
         that deliver more than necessary, which may make other exchanges unnecessary.
         """
         self._projection = projection
-        self._plan = projection.plan
+        self._network = network
         self._knowledge = knowledge
         self._attempt = attempt
         self._spend = spend
@@ -63,7 +65,7 @@ class PathFinder(Generic[Result]):
 
     def to(self, server: int, time: int, wanted: int) -> Iterator[Result]:
         """Yield the result of each path worth trying that brings one of the puts *wanted* to *server* before *time*."""
-        return self._before(_Suffix((server,), 0, time - 1), wanted, self._plan.servers)
+        return self._before(_Suffix((server,), 0, time - 1), wanted, self._network.servers)
 
     def _before(self, end: _Suffix, wanted: int, sources: Collection[int]) -> Iterator[Result]:
         """Yield the results of the paths that finish with an exchange from one of *sources*, and then *end*."""
@@ -71,11 +73,12 @@ class PathFinder(Generic[Result]):
             return
         written = self._projection.first_time(wanted)
         indirect = self._indirect_sources(end, written)
-        for source, intervals in self._plan.links.get(end.path[-1], {}).items():
+        for source, intervals in self._network.links.get(end.path[-1], {}).items():
             if source in sources and source not in end.path:
                 for interval in intervals:
                     sent, received = max(written, interval.start + 1), min(end.until, interval.end - 1)
                     if max(sent, end.since) <= received:
+                        sent = max(sent, self._network.last_stabilize(received))
                         hop = ScheduledExchange(source, sent, end.path[-1], received)
                         yield from self._over(hop, interval, end, wanted, indirect - {source})
 
@@ -83,9 +86,9 @@ class PathFinder(Generic[Result]):
         """Return the servers that may need a relay to reach the first server of *end* with a put of this time."""
         return {
             server
-            for server, runs in self._plan.servers.items()
+            for server, runs in self._network.servers.items()
             if server not in end.path and runs[0].start < end.until and written < runs[-1].end
-            if self._with_surplus or not self._is_linked(server, end.path[-1], written, end.until)
+            if self._with_surplus or not self._network.is_linked(server, end.path[-1], written, end.until)
         }
 
     def _over(
@@ -97,41 +100,54 @@ class PathFinder(Generic[Result]):
         """
         self._spend(1)
         source, _, target, received, _ = hop
-        if not indirect:
-            wanted &= self._knowledge.at(source, received)
+        if not indirect and not (wanted := wanted & self._knowledge.at(source, received)):
+            return
         unsent, since = wanted, 0  # sending each put as early as possible is enough
-        for start, last, known in self._knowledge.periods(source, hop.sent, received) if wanted else ():
+        for start, last, known in self._periods(hop, is_relay=bool(indirect)):
             exchange = ScheduledExchange(source, start, target, received)
             if not self._is_needed(exchange, end):
                 break  # nor is any that is sent later
-            if delivered := known & (wanted if self._with_surplus else unsent):
-                if (result := self._attempt(self._restrict(end.prepend(exchange), delivered))) is not None:
-                    yield result
-                elif not self._projection.is_chunked:
-                    break  # one that is sent later delivers even more
+            delivered = known & (wanted if self._with_surplus else unsent)
             unsent = wanted & ~known if self._with_surplus else after_newest(unsent, known)
+            relayed = unsent & self._projection.written(last) if indirect else 0
+            if delivered or relayed:
+                result = self._attempt(self._restrict(end.prepend(exchange), delivered))
+                if result is None and not self._projection.is_chunked:
+                    break  # one that is sent later, or relays something, carries even more
+                if delivered and result is not None:
+                    yield result
+            exchange = ScheduledExchange(source, last, target, received)
+            if relayed and self._is_needed(exchange, end):
+                longer = _Suffix((*end.path, source), since, last, end.prepend(exchange), interval.start)
+                yield from self._before(longer, relayed, indirect)
             if not (unsent or self._with_surplus):
                 break
-            if indirect and (relayed := unsent & self._projection.written(last)):
-                exchange = ScheduledExchange(source, last, target, received)
-                if self._is_needed(exchange, end):
-                    longer = _Suffix((*end.path, source), since, last, end.prepend(exchange), interval.start)
-                    yield from self._before(longer, relayed, indirect)
             since = last + 1
+
+    def _periods(self, hop: ScheduledExchange, is_relay: bool) -> Iterator[tuple[int, int, int]]:
+        """Split the time of *hop* wherever its source learns something. Yield (start, last instant, knowledge).
+
+        A relay's time is also split at the deadlines of other paths that may cross it. Those need a third neighbour.
+        """
+        source, start, target, until, _ = hop
+        while start <= until:
+            end = min(self._knowledge.next_change(source, start), until + 1)
+            if is_relay and self._network.count_neighbours(source, start, end) > 2:
+                others = (other for other in self._network.onward_relays(source) if other != target)
+                changes = (self._knowledge.next_change(other, start) for other in others)
+                end = min(end, self._network.next_break(start), *changes)
+            yield start, int(end) - 1, self._knowledge.at(source, start)
+            start = int(end)
 
     def _is_needed(self, exchange: ScheduledExchange, end: _Suffix) -> bool:
         """Return False if the source could skip this hop and send directly to the next target at the same times."""
         if self._with_surplus or not end.exchanges:
             return True
         onward = end.exchanges[0]
-        return not self._is_linked(exchange.source, onward.target, exchange.sent, onward.received)
-
-    def _is_linked(self, one: int, other: int, first: int, last: int) -> bool:
-        """Return whether a link is up all the time from *first* to *last*."""
-        return any(interval.covers(first, last) for interval in self._plan.links.get(one, {}).get(other, ()))
+        return not self._network.is_linked(exchange.source, onward.target, exchange.sent, onward.received)
 
     def _restrict(self, chain: Chain, puts: int) -> Chain:
         """Restrict a path to the newest of *puts* if exchanges are split into chunks."""
-        if not self._projection.is_chunked:
+        if not self._projection.is_chunked or not puts:
             return chain
         return tuple(exchange._replace(only_put=1 << puts.bit_length() - 1) for exchange in chain)

@@ -7,6 +7,7 @@ from functools import cache, cached_property
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Knowledge, Projection, select
+from checking.outcomes.network import Network
 from checking.outcomes.plan import Death, Get, PlanStep, Print, Put, make_plan
 from checking.outcomes.search import (
     BEHIND,
@@ -69,6 +70,7 @@ class Scenario:
 
     def __init__(self, script: bytes, deaths: tuple[Death, ...], gossip: bool) -> None:
         self.plan = make_plan(script, deaths)
+        self.network = Network(self.plan)
         self._gossip = gossip
         self.is_chunked = gossip and self.plan.bytes_put > CHUNK_BYTES
         self._undecided: set[int] = set()  # lines
@@ -111,7 +113,7 @@ class Scenario:
         return answers
 
     def _printed(self, projection: Projection, step: Print, key: bytes) -> set[int]:
-        search = OutcomeSearch(projection, self._budget(), ())
+        search = OutcomeSearch(self.network, projection, self._budget(), ())
         initial_budget = search.budget.left
         found: set[int] = set()
         try:
@@ -126,13 +128,13 @@ class Scenario:
 
     def _find_gets(self, projection: Projection, reader: _Reader, gets: list[Get], answers: Answers) -> None:
         """Add the possible answers of one reader's gets to *answers*."""
-        search = OutcomeSearch(projection, self._budget(len(gets)), [(reader.client, reader.key)])
+        search = OutcomeSearch(self.network, projection, self._budget(len(gets)), [(reader.client, reader.key)])
         initial_budget = search.budget.left
         try:
             _follow_session(search, projection, reader, gets, answers, is_exhaustive=True)
         except BudgetExhaustedError:
             self._undecided.update(get.line for get in gets)
-            cheap_search = OutcomeSearch(projection, Budget(0), [(reader.client, reader.key)])
+            cheap_search = OutcomeSearch(self.network, projection, Budget(0), [(reader.client, reader.key)])
             _follow_session(cheap_search, projection, reader, gets, answers, is_exhaustive=False)
         self._steps -= initial_budget - search.budget.left
 

@@ -18,10 +18,12 @@ server know more, whatever other exchanges exist or are added later. Only paths 
 
 - *No cycles.* A server that the path visits twice held w all the time in between.
 - *The last exchange is received as late as possible*: just before the answer, or before the link breaks.
-- *A relay that forwards w before its knowledge next changes receives w as late as possible* before that change. Every
-  such change is tried.
+- *A relay receives and forwards w as late as possible* before its knowledge next changes. Every such change is tried.
+  A path that is added later may cause one, so the times that can force such a path to be early are tried too: where a
+  link breaks, or the knowledge of another relay changes.
 - *A server sends w as early as possible*: as soon as it has w and the link is up.
 - *No needless relays.* A relay is dropped if a direct exchange between the same two times could replace it.
+- *No exchange is sent before a stabilize that it spans*, since that stabilize delivers the same.
 
 In a fully connected cluster there is thus one path per version, and few states however many writes there are.
 
@@ -43,6 +45,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Projection, after_newest, normalize_times
+from checking.outcomes.network import Network
 from checking.outcomes.paths import PathFinder
 from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Stabilize
 
@@ -145,6 +148,7 @@ class OutcomeSearch:
 
     def __init__(
         self,
+        network: Network,
         projection: Projection,
         budget: Budget,
         sessions: Iterable[tuple[int, bytes]],
@@ -158,6 +162,7 @@ class OutcomeSearch:
         With *keep_past*, states keep the exchanges of earlier epochs. States with more than *max_exchanges* are
         dropped. *with_surplus* is passed to `PathFinder`.
         """
+        self._network = network
         self._projection = projection
         self.budget = budget
         self._sessions = {session: number for number, session in enumerate(dict.fromkeys(sessions))}
@@ -253,6 +258,7 @@ class OutcomeSearch:
         if not wanted or not self._projection.gossip:
             return
         paths = PathFinder(
+            self._network,
             self._projection,
             run.knowledge,
             partial(self._with_path, run.state, time),
@@ -260,8 +266,24 @@ class OutcomeSearch:
             longest=self._max_exchanges - run.state.size,
             with_surplus=self._with_surplus,
         )
+        survivors: set[int] = set()
+        barrier = self._unobserved_barrier(run.state, server, time)
         for state, knowledge in paths.to(server, time, wanted):
+            if barrier and all(exchange.sent < barrier for exchange in state.exchanges):
+                if (survived := knowledge.at(server, barrier)) in survivors:
+                    continue
+                survivors.add(survived)
             yield _Run(state.limited(server, time, after_newest(wanted, knowledge.at(server, time))), knowledge)
+
+    def _unobserved_barrier(self, state: SearchState, server: int, time: int) -> int:
+        """Return the time of an earlier barrier of this epoch that includes *server* and precedes all limits, or 0.
+
+        The exchanges before such a barrier matter only by which puts of the dead servers they let survive.
+        """
+        barrier = self._projection.uncertain_barrier(time)
+        if barrier is None or server not in barrier.components[0]:
+            return 0
+        return 0 if state.limits and state.limits[0].time < barrier.time else barrier.time
 
     def _with_path(self, state: SearchState, time: int, path: Chain) -> _Run | None:
         """Add a path to a state. Return None if that contradicts an observation."""

@@ -93,6 +93,7 @@ class _Walk:
         self._wanted = None if wanted is None else tuple(io.BytesIO(wanted))
         self._hidden = 0 if self._wanted is None else scenario.hidden_puts(self._wanted)
         self._search = OutcomeSearch(
+            scenario.network,
             scenario.projection,
             budget,
             scenario.sessions,

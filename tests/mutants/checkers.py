@@ -167,6 +167,16 @@ MUTANTS = [
         ),
     ),
     Mutant(
+        "outcomes: a relay leaves no time for a later path",
+        "checking/outcomes/paths.py",
+        "end = min(end, self._network.next_break(start), *changes)",
+        "pass",
+        fails(
+            "checking/outcomes/test_analysis.py::test_relay_forwards_before_a_later_answer_needs_it",
+            "(outcome,) = (one for one in found.outcomes if one.stdout == stdout)",
+        ),
+    ),
+    Mutant(
         "outcomes: a shortcut uses a broken link",
         "checking/outcomes/plan.py",
         "return self.start < first and last < self.end",

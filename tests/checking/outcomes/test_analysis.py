@@ -10,6 +10,7 @@ import cProfile
 import re
 import signal
 from collections.abc import Iterator
+from itertools import combinations
 from random import Random
 
 import pytest
@@ -17,6 +18,7 @@ from support.brute_force_outcomes import TooManyStatesError, every_output, tiny_
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import schedule_of, text
+from checking.outcomes.schedules import play
 from tools.dev.driver import ROOT, MasterProcess, run
 from tools.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 
@@ -184,6 +186,34 @@ def test_relay_forwards_immediately() -> None:
     expected = every_output(script)
     assert b"a:3\na:4\n" in expected
     assert outcomes(script.encode()).stdouts == expected
+
+
+def star(servers: int, *more_links: tuple[int, int]) -> str:
+    """Start servers, each with a client, of which 0, 2 and 3 are linked to server 1."""
+    links = {(0, 1), (1, 2), (1, 3), *more_links}
+    script = "".join(f"joinServer {server}\njoinClient {10 + server} {server}\n" for server in range(servers))
+    return script + "".join(f"breakConnection {a} {b}\n" for a, b in set(combinations(range(servers), 2)) - links)
+
+
+@pytest.mark.parametrize(
+    ("script", "stdout"),
+    [
+        (
+            f"{star(4)}put 10 a 1\nput 13 b 2\nbreakConnection 3 1\nprintStore 2\nprintStore 1\n",
+            b"a:1\na:1\nb:2\n",
+        ),
+        (
+            f"{star(5, (3, 4))}put 10 a 1\nput 10 b 2\nput 13 c 3\nget 12 a\nget 12 b\nget 14 b\nget 14 c\n",
+            b"a:1\nb:ERR_KEY\nb:2\nc:ERR_KEY\n",
+        ),
+    ],
+    ids=["before a link breaks", "before the next relay's put"],
+)
+def test_relay_forwards_before_a_later_answer_needs_it(script: str, stdout: bytes) -> None:
+    """Server 1 passes a on to server 2 before it receives b, which it can't receive late."""
+    found = outcomes(script.encode())
+    (outcome,) = (one for one in found.outcomes if one.stdout == stdout)
+    assert b"".join(play(outcome.plan, outcome.exchanges).values()) == stdout
 
 
 def test_late_reply_needs_the_link() -> None:

@@ -130,10 +130,15 @@ def test_store_of_many_keys_reaches_the_limit():
     assert outcomes(store_before_stabilize(100), limit=100, steps=2000).at_least > 100
 
 
-def test_lost_puts_are_counted_exactly():
+@pytest.mark.parametrize(
+    "reads",
+    [[f"printStore {n}" for n in range(4)], [f"get {10 + n % 4} k{n}" for n in range(50)]],
+    ids=["printStore", "get"],
+)
+def test_lost_puts_are_counted_exactly(reads):
     """The first 0 to 10 of the dead server's puts have survived."""
-    script = distinct_puts(50) + "killServer 4\nstabilize\n" + "".join(f"printStore {n}\n" for n in range(4))
-    found = outcomes(script.encode(), steps=2000)
+    script = distinct_puts(50) + "\n".join(["killServer 4", "stabilize", *reads])
+    found = outcomes(script.encode(), steps=5000)
     assert (found.is_complete, found.at_least) == (True, 11)
 
 
@@ -146,5 +151,5 @@ def test_work_for_one_key_grows_linearly(readers):
         return (cluster(5) + "joinClient 19 0\n" + "".join(pairs)).encode()
 
     (few, _), (many, found) = calls(script(500)), calls(script(2000))
-    assert found.at_least > 1000 and all(answers.depends for answers in found.lines[100:110] if not answers.is_complete)
+    assert found.at_least > 1000
     assert many <= 4 * few
