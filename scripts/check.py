@@ -12,6 +12,7 @@ from console import environment
 
 environment.enter(__name__, ())
 
+import gc
 import io
 import json
 from collections.abc import Sequence
@@ -27,7 +28,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         "Check a recorded run against the consistency guarantees, and show the lines behind any violation.",
         "daadkvs --history history.jsonl tour",
         "daadkvs check history.jsonl",
-        more="Exit status: 0 if the history is valid, 1 if it is invalid, 2 if it is incomplete or can't be decided.",
+        more="Exit status: 0 if the history is valid, 1 if it is invalid, 2 if it is incomplete, can't be decided, "
+        "or has failed commands but no successful put or get.",
     )
     parser.add_argument("history", metavar="FILE", help="a history recorded with --history; - for standard input")
     parser.add_argument("--json", action="store_true", help="print the verdict as JSON")
@@ -35,6 +37,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # keys and values may be anything
     source = "standard input" if options.history == "-" else options.history
+    gc.disable()  # the checker makes no cycles, and scanning what it keeps for each key would double the time
     try:
         with sys.stdin.buffer if options.history == "-" else open(options.history, "rb") as file:
             verdict, excerpt = check_stream(file)

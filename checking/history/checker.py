@@ -7,7 +7,7 @@ collected in a `KeyLog`, and verified at the next stabilize of all servers or at
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import deque
+from collections import defaultdict, deque
 from hashlib import blake2b
 from typing import Any, NamedTuple, assert_never
 
@@ -77,16 +77,6 @@ class Gap(NamedTuple):
     reason: str
 
 
-class KeyState:
-    """Everything that the history has revealed about one key."""
-
-    def __init__(self) -> None:
-        self.writes: dict[int, RecordedWrite] = {}
-        self.log = KeyLog()
-        self.sessions: dict[int, list[SeenVersion]] = {}
-        """Session -> the versions that it has seen, in ascending order."""
-
-
 class Checker:
     """An incremental checker. `add` and `finish` raise InvalidHistoryError or UnknownVerdictError."""
 
@@ -100,16 +90,23 @@ class Checker:
         self.undecided = 0
         self.broken: dict[str, list[str]] = {"Monotonic Writes": [], "Writes Follow Reads": []}
         self.broken_count = dict.fromkeys(self.broken, 0)
-        self.keys: dict[str, KeyState] = {}
-        self._unverified: dict[str, KeyState] = {}
+        self.has_failures = False
+        """Whether any command has failed or was malformed."""
+        self.has_answers = False
+        """Whether any put or get has succeeded."""
+        self.keys: dict[str, KeyLog] = {}
+        self._unverified: dict[str, KeyLog] = {}
+        self._writes: dict[tuple[str, int], RecordedWrite] = {}  # by key and version
+        self._seen: defaultdict[int, dict[str, list[SeenVersion]]] = defaultdict(dict)  # by session and key, ascending
         self._members = RecordedMembership(self.timeline)
         self._first = 0
         self._newest = 0
         self._newest_line = 0
-        self._in_flight: dict[object, deque[tuple[int, str, Any]]] = {}
+        self._in_flight: defaultdict[object, deque[tuple[int, str, Any]]] = defaultdict(deque)
         self._time = 0
         self._printed_at: dict[int, int] = {}
-        self._held: dict[int, dict[int, int]] = {}  # server -> session -> the line of its newest write there
+        self._held: defaultdict[int, dict[int, int]] = defaultdict(dict)
+        """Server -> session -> the line of its newest write there."""
 
     # -- lines ---------------------------------------------------------------------------------------------
 
@@ -124,30 +121,34 @@ class Checker:
             raise UnknownVerdictError(f"line {line}: its time is earlier than the previous line's")
         self._time = entry["time"]
         if kind == "invoke":
-            self._in_flight.setdefault(process, deque()).append((line, f, value))
+            self._in_flight[process].append((line, f, value))
         elif f == "died":
             began = self._in_flight.get("master")
             _, during, ids = began[0] if began else (0, "", [])
             self._members.died(line, value[0], during, ids)
         elif f == "warning":
             self._note_gap(line, printable(entry["error"], 1000))
+        elif f == "malformed":
+            self.has_failures = True
         else:
             self._complete(line, entry)
 
     def _complete(self, line: int, entry: dict[str, Any]) -> None:
         """Check a line that completes a command."""
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
-        waiting = self._in_flight.get(process)
+        waiting = self._in_flight[process]
         if not waiting:
             raise UnknownVerdictError(f"line {line}: this command has no invoke line")
         began, asked_f, asked = waiting.popleft()
         answered = asked if f == "printStore" or (f == "get" and kind == "ok" and value[:1] == asked[:1]) else value
-        if (asked_f, asked) != (f, answered):
+        if asked_f != f or asked != answered:
             raise UnknownVerdictError(f"line {line}: it does not match its invoke line ({began})")
         self.operations += 1
         if kind == "info":
+            self.has_failures = True
             self._indeterminate(line, began, process, entry)
         elif kind == "fail":
+            self.has_failures = True
             self._members.failed(line, f, entry["error"], read_cause(entry, entry["error"]))
         else:
             self._succeeded(line, began, asked, entry)
@@ -158,8 +159,10 @@ class Checker:
         f: CommandName = entry["f"]
         match f:
             case "get":
+                self.has_answers = True
                 self._get(line, began, entry["process"], entry)
             case "put":
+                self.has_answers = True
                 self._put(line, began, entry["process"], entry)
             case "printStore":
                 self._print_store(line, began, asked[0], entry)
@@ -191,15 +194,15 @@ class Checker:
 
     def _stabilize(self, time: int) -> None:
         if self.timeline.is_connected():
-            for name in [name for name, key in self._unverified.items() if key.log.can_close()]:
+            for name in [name for name, key in self._unverified.items() if key.can_close()]:
                 key = self._unverified.pop(name)
                 self._verify(name, key)
-                key.log.close(time)
+                key.close(time)
         self.timeline.stabilize(time)
 
-    def _verify(self, name: str, key: KeyState) -> None:
+    def _verify(self, name: str, key: KeyLog) -> None:
         try:
-            verify_key(self.timeline, key.log)
+            verify_key(self.timeline, key)
         except UndecidedError:
             self.undecided += 1
         except ContradictionError as contradiction:
@@ -207,39 +210,41 @@ class Checker:
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def _key(self, name: str) -> KeyState:
+    def _key(self, name: str) -> KeyLog:
         key = self.keys.get(name)
         if key is None:
-            key = self.keys[name] = KeyState()
+            key = self.keys[name] = KeyLog()
             if self.persisted:
                 for server, time in self._printed_at.items():
-                    key.log.saw(server, time, 0, self.timeline)  # the store was printed without this key
+                    key.saw(server, time, 0, self.timeline)  # the store was printed without this key
         return key
 
     def _put(self, line: int, began: int, client: int, entry: dict[str, Any]) -> None:
         name, value = entry["value"]
         server, version = entry["server"], entry["timestamp"]
         asked, usable, certain = self._members.usable(line, began, client)
-        if server not in usable or any(other in certain for other in usable[: usable.index(server)]):
+        if server not in usable or (certain and usable.index(certain[0]) < usable.index(server)):
             raise self._members.wrong_server(line, client, asked, certain, server, "stored the put")
         key = self._write(line, asked.session, name, value, version)
         time = TICKS_PER_LINE * line
-        key.log.put(server, time, version, self.timeline)
-        for other in self._members.died_since(began) & asked.connections.keys() - {server}:
-            key.log.may_put(other, time, version, later=False, timeline=self.timeline)
+        key.put(server, time, version)
+        for other in self._members.died_since(began):
+            if other != server and other in asked.connections:
+                key.may_put(other, time, version, later=False, timeline=self.timeline)
         self.timeline.close_dead_links(time + 2)  # a server may have gossiped the put before it died
         self._unverified[name] = key
-        self._see(key, asked.session, line, version, own=True)
-        self._held.setdefault(server, {})[asked.session] = line
+        self._see(name, asked.session, line, version, own=True)
+        self._held[server][asked.session] = line
 
-    def _write(self, line: int, session: int, name: str, value: str, version: int) -> KeyState:
+    def _write(self, line: int, session: int, name: str, value: str, version: int) -> KeyLog:
         if version <= self._newest:
             text = f"line {line}: timestamp {version} is not larger than the previous put's (line {self._newest_line})"
             raise InvalidHistoryError(text, self._newest_line, line)
         self._first = self._first or version
         self._newest, self._newest_line = version, line
         key = self._key(name)
-        key.writes[version] = RecordedWrite(line, fingerprint(value), session)
+        key.is_written = True
+        self._writes[name, version] = RecordedWrite(line, fingerprint(value), session)
         return key
 
     def _indeterminate(self, line: int, began: int, client: int, entry: dict[str, Any]) -> None:
@@ -253,7 +258,7 @@ class Checker:
         for server in () if asked is None else asked.connections:
             alive = server in self.timeline.running  # the put may still be in flight to it
             if alive or server in died:
-                key.log.may_put(server, TICKS_PER_LINE * line, entry["timestamp"], later=alive, timeline=self.timeline)
+                key.may_put(server, TICKS_PER_LINE * line, entry["timestamp"], later=alive, timeline=self.timeline)
         self.timeline.close_dead_links(TICKS_PER_LINE * line + 2)
         self._unverified[name] = key
 
@@ -262,7 +267,7 @@ class Checker:
         member, usable, certain = self._members.usable(line, began, client)
         session = member.session
         key = self._key(name)
-        seen = key.sessions.get(session, ())
+        seen = self._seen[session].get(name, ())
         dependency = seen[-1].version if seen else 0
         answer = entry.get("answer")
         if answer == "ERR_DEP":
@@ -280,8 +285,8 @@ class Checker:
         time = TICKS_PER_LINE * line
         try:
             for other in asked:
-                if key.writes or self.persisted:
-                    key.log.at_most(other, time, dependency - 1, self.timeline)
+                if key.is_written or self.persisted:
+                    key.at_most(other, time, dependency - 1, self.timeline)
                     self._unverified[name] = key
                 time += 2  # one after another: gossip may run in between
             self.timeline.close_dead_links(time)
@@ -291,17 +296,17 @@ class Checker:
                 self._observe(line, time, name, key, server, version)
                 self._check_cross_key_order(line, name, key, server, version)
                 if version:
-                    self._see(key, session, line, version, own=False)
+                    self._see(name, session, line, version, own=False)
         except ContradictionError as contradiction:
             raise self._impossible(name, key, contradiction) from None
 
-    def _read(self, line: int, name: str, key: KeyState, value: str, version: int) -> int:
+    def _read(self, line: int, name: str, key: KeyLog, value: str, version: int) -> int:
         """Check that this version of the key was written with this value, and return the version."""
-        write = key.writes.get(version)
+        write = self._writes.get((name, version))
         if write is None:
             if self.persisted and (not self._first or version < self._first):
-                key.writes[version] = RecordedWrite(0, fingerprint(value), 0)
-                key.log.earlier.add(version)
+                self._writes[name, version] = RecordedWrite(0, fingerprint(value), 0)
+                key.earlier += (version,)
                 return version
             if self.persisted:
                 text = f"line {line}: {show(name)}={show(value)} was not written in this run"
@@ -322,9 +327,9 @@ class Checker:
         """Check Read Your Writes and Monotonic Reads."""
         if not seen or version >= seen[-1].version:
             return
-        before, newest = seen[-1], self.keys[name].writes[seen[-1].version]
+        before, newest = seen[-1], self._writes[name, seen[-1].version]
         if version:
-            written = self.keys[name].writes[version].line
+            written = self._writes[name, version].line
             shown = f"read {show(name)}={show(value)}{f' (written in line {written})' if written else ''}"
         else:
             written, shown = 0, f"got ERR_KEY for {show(name)}"
@@ -333,9 +338,11 @@ class Checker:
         text = f"line {line}: client {client} {shown}, but it had already {verb} {show(newest.value)}"
         raise InvalidHistoryError(f"{text} in line {before.line} ({guarantee})", written, before.line, line)
 
-    def _see(self, key: KeyState, session: int, line: int, version: int, own: bool) -> None:
-        seen = key.sessions.setdefault(session, [])
-        if not seen or seen[-1].version < version:
+    def _see(self, name: str, session: int, line: int, version: int, own: bool) -> None:
+        seen = self._seen[session].get(name)
+        if seen is None:
+            self._seen[session][name] = [SeenVersion(line, version, own)]
+        elif seen[-1].version < version:
             seen.append(SeenVersion(line, version, own))
 
     def _print_store(self, line: int, began: int, asked: int, entry: dict[str, Any]) -> None:
@@ -364,31 +371,30 @@ class Checker:
             self._check_cross_key_order(line, name, self.keys[name], server, version)
         self._printed_at[server] = time
 
-    def _observe(self, line: int, time: int, name: str, key: KeyState, server: int, version: int) -> None:
+    def _observe(self, line: int, time: int, name: str, key: KeyLog, server: int, version: int) -> None:
         """Record that a server held exactly this version at *time*."""
-        log = key.log
         if version:
-            write = key.writes[version]
-            held = self._held.setdefault(server, {})
+            write = self._writes[name, version]
+            held = self._held[server]
             if held.get(write.session, 0) < write.line:
                 held[write.session] = write.line
         if name not in self._unverified:
-            if not key.writes and not self.persisted:
+            if not key.is_written and not self.persisted:
                 return
-            if not log.bounds and version == log.base_at(server, self.timeline):
+            if not key.bounds and version == key.base_at(server, self.timeline):
                 return
             self._unverified[name] = key
-        log.saw(server, time, version, self.timeline)
+        key.saw(server, time, version, self.timeline)
 
-    def _check_cross_key_order(self, line: int, name: str, key: KeyState, server: int, version: int) -> None:
+    def _check_cross_key_order(self, line: int, name: str, key: KeyLog, server: int, version: int) -> None:
         """Count violations of Monotonic Writes and Writes Follow Reads across keys.
 
         In both, a server has a session's write, but is missing a version of this key that the session saw earlier.
         """
-        if version == max(key.log.newest, key.log.base):
+        if version == max(key.newest, key.base):
             return
-        for session, until in self._held[server].items() if server in self._held else ():
-            seen = key.sessions.get(session)
+        for session, until in self._held[server].items():
+            seen = self._seen[session].get(name)
             if seen and seen[-1].version > version and session:
                 position = bisect_left(seen, until, key=lambda one: one.line) - 1
                 if position >= 0 and seen[position].version > version:
@@ -403,18 +409,18 @@ class Checker:
 
     # -- reasons -------------------------------------------------------------------------------------------
 
-    def _impossible(self, name: str, key: KeyState, found: ContradictionError) -> ImpossibleHistoryError:
+    def _impossible(self, name: str, key: KeyLog, found: ContradictionError) -> ImpossibleHistoryError:
         line, server = found.time // TICKS_PER_LINE, found.server
-        write = key.writes.get(found.version)
+        write = self._writes.get((name, found.version))
         written = write.line if write else 0
         reasons = {
             (time // TICKS_PER_LINE, at) for time, at in found.because if time and (time, at) != (found.time, server)
         }
-        if key.log.base and any(time == key.log.base_time for time, _ in found.because):
-            reasons.add((key.writes[key.log.base].line, server))
+        if key.base and any(time == key.base_time for time, _ in found.because):
+            reasons.add((self._writes[name, key.base].line, server))
         because = sorted(one for one in reasons if one[0] != written)
         cuts = [time // TICKS_PER_LINE for time in found.cuts]
-        since = key.log.puts.get(found.version)
+        since = key.puts.get(found.version)
         if since is None:
             otherwise = f"but it can't have reached server {server}"
         elif self.timeline.gossips:

@@ -87,36 +87,53 @@ class Bounds:
 class KeyLog:
     """The facts about one key since all servers last held the same version."""
 
-    __slots__ = ("base", "base_time", "bounds", "earlier", "newest", "observations", "puts", "uncertain_puts")
+    __slots__ = (
+        "base",
+        "base_time",
+        "bounds",
+        "earlier",
+        "is_written",
+        "newest",
+        "observations",
+        "puts",
+        "uncertain_puts",
+    )
 
     def __init__(self) -> None:
         self.base = self.base_time = 0
         """At `base_time`, every server started so far held this version. Later servers start with 0."""
         self.bounds: dict[int, Bounds] = {}
+        """Server -> its bounds, once `bounds_at` has been asked for them. Many keys are only written."""
         self.observations: dict[int, list[tuple[int, int]]] = {}
         """Version -> (server, time) for the first observation at each server that didn't store the put itself."""
         self.puts: dict[int, tuple[int, int]] = {}
         """Version -> (server, time) of the put."""
         self.uncertain_puts: dict[int, list[tuple[int, int, bool]]] = {}
         """Version -> (server, time, later) for each server that may have stored the put; see `may_put`."""
-        self.earlier: set[int] = set()
+        self.earlier: tuple[int, ...] = ()
         """Versions from an earlier run. Any server may have started with them."""
         self.newest = 0
+        self.is_written = False
+        """Whether the history has any put to the key, even one that no server can have stored."""
 
     def bounds_at(self, server: int, timeline: Timeline) -> Bounds:
         """Return a server's bounds, creating them on first use."""
         bounds = self.bounds.get(server)
         if bounds is None:
             bounds = self.bounds[server] = Bounds(self.base_at(server, timeline), self.base_time)
+            for version, (origin, time) in self.puts.items():
+                if origin == server:
+                    bounds.add_lower(time, version)
         return bounds
 
     def base_at(self, server: int, timeline: Timeline) -> int:
         """Return the version that a server held at the start of this log."""
         return self.base if timeline.first_starts[server] < self.base_time else 0
 
-    def put(self, server: int, time: int, version: int, timeline: Timeline) -> None:
+    def put(self, server: int, time: int, version: int) -> None:
         """Record that a server stored a put."""
-        self.bounds_at(server, timeline).add_lower(time, version)
+        if server in self.bounds:
+            self.bounds[server].add_lower(time, version)
         self.puts[version] = server, time
         self.newest = version
 
@@ -151,16 +168,12 @@ class KeyLog:
 
     def can_close(self) -> bool:
         """Return whether the winning version is known after a stabilize of all servers."""
-        return (
-            bool(self.puts)
-            and self.newest in self.puts
-            and self.newest >= max((*self.uncertain_puts, *self.earlier), default=0)
-        )
+        return self.newest in self.puts and self.newest >= max((0, *self.uncertain_puts, *self.earlier))
 
     def close(self, time: int) -> None:
         """Record that all servers hold the newest version from *time* on, and discard the older facts."""
         self.base, self.base_time = self.newest, time
-        self.bounds, self.observations, self.puts, self.uncertain_puts, self.earlier = {}, {}, {}, {}, set()
+        self.bounds, self.observations, self.puts, self.uncertain_puts, self.earlier = {}, {}, {}, {}, ()
 
 
 Steps = tuple[list[int], list[int]]
@@ -194,7 +207,7 @@ class KeyConstraints:
         lower: dict[int, Steps] = {}
         upper: dict[int, Steps] = {}
         for server in timeline.first_starts:
-            bounds = log.bounds.get(server) or Bounds(log.base_at(server, timeline), log.base_time)
+            bounds = log.bounds_at(server, timeline)
             lower[server] = bounds.lower_times, bounds.lower
             upper[server] = bounds.upper_times, bounds.upper
         return cls(timeline, log, lower, upper)

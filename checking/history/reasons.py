@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from typing import Literal, NamedTuple, TypeVar
 
-from checking.history.propagation import Bounds, ContradictionError, KeyConstraints, KeyLog, Steps, UndecidedError
+from checking.history.propagation import ContradictionError, KeyConstraints, KeyLog, Steps, UndecidedError
 from checking.history.search import solve
 from checking.history.timeline import FOREVER, LinkIntervals, Timeline
 
@@ -21,6 +21,8 @@ def verify_key(timeline: Timeline, log: KeyLog) -> None:
 
     Raises ContradictionError with minimized reasons if none does, and UndecidedError if the search reaches its limit.
     """
+    if not log.bounds:
+        return  # puts alone contradict nothing
     if not log.observations and (not timeline.stabilizes or timeline.stabilizes[-1].time <= log.base_time):
         return
     try:
@@ -110,7 +112,7 @@ class _ReasonFinder:
 def _facts(timeline: Timeline, log: KeyLog) -> Iterator[Fact]:
     """Yield all facts about a key."""
     for server in timeline.first_starts:
-        bounds = log.bounds.get(server) or Bounds(log.base_at(server, timeline), log.base_time)
+        bounds = log.bounds_at(server, timeline)
         yield from (
             Fact("lower", server, time, low) for time, low in zip(bounds.lower_times, bounds.lower, strict=True)
         )

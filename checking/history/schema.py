@@ -12,9 +12,11 @@ from formats.commands import COMMAND_NAMES, CommandName
 
 KINDS = frozenset(("invoke", "ok", "fail", "info"))
 
-EventName = Literal["died", "warning"]
+EventName = Literal["died", "warning", "malformed"]
 
-NAMES = frozenset((*COMMAND_NAMES, *get_args(EventName)))
+EVENT_NAMES = frozenset(get_args(EventName))
+
+NAMES = frozenset((*COMMAND_NAMES, *EVENT_NAMES))
 
 
 def _id_count(f: CommandName | EventName) -> int | None:
@@ -22,7 +24,7 @@ def _id_count(f: CommandName | EventName) -> int | None:
     match f:
         case "put" | "get":
             return None
-        case "stabilize" | "warning":
+        case "stabilize" | "warning" | "malformed":
             return 0
         case "joinServer" | "killServer" | "printStore" | "died":
             return 1
@@ -30,6 +32,9 @@ def _id_count(f: CommandName | EventName) -> int | None:
             return 2
         case _:
             assert_never(f)
+
+
+_ID_COUNTS: dict[str, int | None] = {f: _id_count(f) for f in (*get_args(CommandName), *get_args(EventName))}
 
 
 def unknown_command(entry: Any) -> str:
@@ -44,48 +49,43 @@ def find_defect(entry: Any) -> str:
         return "it is not an object"
     kind: Any = entry.get("type")
     f: Any = entry.get("f")
-    value = entry.get("value")
-    defect = _check_names(kind, f) or _check_index_and_time(entry) or _check_origin(kind, f, entry)
-    if defect:
-        return defect
-    if type(value) is not list:
-        return "its value is not a list"
-    if f == "printStore" and kind == "ok":
-        return _check_store(value, entry)
-    if (count := _id_count(f)) is None:
-        return _check_operation(kind, f, value, entry)
-    if len(value) != count or any(type(node_id) is not int for node_id in value):
-        return f"{f} cannot have the value {_short(value)}"
-    return ""
-
-
-def _check_names(kind: Any, f: Any) -> str:
     if type(kind) is not str or kind not in KINDS:
         return f"unknown type {_short(kind)}"
     if type(f) is not str or f not in NAMES:
         return f"unknown command {_short(f)}"
-    return ""
-
-
-def _check_index_and_time(entry: dict[str, Any]) -> str:
-    if type(entry.get("index")) is not int or type(entry.get("time")) is not int or entry["time"] < 0:
+    time, process, count = entry.get("time"), entry.get("process"), _ID_COUNTS[f]
+    if type(entry.get("index")) is not int or type(time) is not int or time < 0:
         return "invalid index or time"
-    return ""
-
-
-def _check_origin(kind: str, f: CommandName | EventName, entry: dict[str, Any]) -> str:
-    process = entry.get("process")
-    if type(process) is not int if _id_count(f) is None else process != "master":
+    if type(process) is not int if count is None else process != "master":
         return f"{f} cannot have the process {_short(process)}"
-    if f in ("died", "warning") and kind != "info":
+    if f in EVENT_NAMES and kind != "info":
         return f"{f} must have the type info, not {kind}"
-    if kind in ("fail", "info") and type(entry.get("error")) is not str:
+    if kind in ("fail", "info") and (defect := _check_error(kind, entry)):
+        return defect
+    return _check_value(kind, f, count, entry)
+
+
+def _check_error(kind: str, entry: dict[str, Any]) -> str:
+    if type(entry.get("error")) is not str:
         return "the error is missing"
     if kind == "fail":
         try:
             read_cause(entry, entry["error"])
         except ValueError as error:
             return str(error)
+    return ""
+
+
+def _check_value(kind: str, f: str, count: int | None, entry: dict[str, Any]) -> str:
+    value = entry.get("value")
+    if type(value) is not list:
+        return "its value is not a list"
+    if count is None:
+        return _check_operation(kind, f, value, entry)
+    if f == "printStore" and kind == "ok":
+        return _check_store(value, entry)
+    if len(value) != count or any(type(node_id) is not int for node_id in value):
+        return f"{f} cannot have the value {_short(value)}"
     return ""
 
 

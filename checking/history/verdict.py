@@ -23,6 +23,8 @@ MAX_REASONS = 6
 
 _NO_HEADER = "line 1 is not the header of a history"
 
+_DECODER = json.JSONDecoder()
+
 Excerpt = dict[int, bytes]
 """Some lines of a history, by line number."""
 
@@ -86,6 +88,8 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
         checker.finish()
         if checker.undecided and not undecided:
             undecided = f"too many gossip schedules to search for {_counted(checker.undecided, 'key')}"
+        if checker.has_failures and not checker.has_answers and not undecided:
+            undecided = "commands failed, and no put or get succeeded, so no guarantee was tested"
     except (UnknownVerdictError, NotTextError) as error:
         undecided = str(error)
     except InvalidHistoryError as error:
@@ -105,9 +109,18 @@ def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -
     return Verdict(result, why, lines, checker.operations, broken)
 
 
+def _parse(raw: bytes) -> Any:
+    """Parse a line of JSON, in half the time of `json.loads`. Raises ValueError or RecursionError."""
+    text = raw.decode("utf-8", "surrogatepass").strip(" \t\n")
+    entry, end = _DECODER.raw_decode(text)
+    if end < len(text):
+        raise ValueError("text after the JSON value")
+    return entry
+
+
 def _is_json(raw: bytes) -> bool:
     try:
-        json.loads(raw)
+        _parse(raw)
     except (ValueError, RecursionError):
         return False
     return True
@@ -115,7 +128,7 @@ def _is_json(raw: bytes) -> bool:
 
 def _read_header(raw: bytes) -> Checker:
     try:
-        header = json.loads(raw)
+        header = _parse(raw)
         if header["history"] == FORMAT:
             return Checker(header)
         version = show(repr(header["history"]))
@@ -126,14 +139,14 @@ def _read_header(raw: bytes) -> Checker:
 
 def _add_line(checker: Checker, line: int, raw: bytes) -> None:
     try:
-        entry = json.loads(raw)
+        entry = _parse(raw)
     except RecursionError:
         raise UnknownVerdictError(f"line {line} is nested too deeply") from None
     except ValueError:
         raise UnknownVerdictError(f"line {line} is not JSON") from None
-    if name := unknown_command(entry):
-        raise UnknownVerdictError(f"line {line}: unknown command {name}; the checker knows only the ten of Daadkvs")
     if defect := find_defect(entry):
+        if name := unknown_command(entry):
+            raise UnknownVerdictError(f"line {line}: unknown command {name}; the checker knows only the ten of Daadkvs")
         raise UnknownVerdictError(f"line {line}: malformed entry: {defect}")
     try:
         checker.add(line, entry)
@@ -154,11 +167,11 @@ def _explain(error: ImpossibleHistoryError, excerpt: Excerpt) -> str:
     """Explain why an answer is impossible by paraphrasing the lines involved."""
 
     def cite(line: int, server: int | None) -> str:
-        return f"line {line}: {_describe(json.loads(excerpt[line]), error.name, server)}"
+        return f"line {line}: {_describe(_parse(excerpt[line]), error.name, server)}"
 
     text = cite(error.line, error.server)
     if error.written and error.written != error.line:
-        server = json.loads(excerpt[error.written]).get("server", "?")
+        server = _parse(excerpt[error.written]).get("server", "?")
         text += f" (written in line {error.written} at server {server})"
     reasons = [cite(line, server) for line, server in error.because[:MAX_REASONS]]
     reasons += [cite(line, None) for line in error.cuts[:MAX_REASONS]]

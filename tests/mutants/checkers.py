@@ -57,7 +57,7 @@ MUTANTS = [
         "checker: every session depends on the newest write",
         "checking/history/checker.py",
         "dependency = seen[-1].version if seen else 0",
-        "dependency = key.log.newest",
+        "dependency = key.newest",
         fails(
             "checking/history/test_checker.py::test_agrees_on_longer_histories[False]",
             'assert set(found) <= {("valid", True), ("invalid", False)}',

@@ -73,6 +73,12 @@ def test_persisted_stores(tmp_path: Path) -> None:
 # -- comparison with brute force -------------------------------------------------------------------------
 
 
+def consistency_of(text: str, folder: Path) -> Verdict:
+    """Check a history like the brute-force checker, to which it doesn't matter whether any put or get succeeded."""
+    verdict = verdict_of(text, folder)
+    return verdict._replace(verdict="valid", why="") if "no put or get succeeded" in verdict.why else verdict
+
+
 @pytest.mark.long
 @given(rng=st.randoms(use_true_random=False), gossips=st.booleans(), is_tampered=st.booleans())
 @settings(max_examples=200)
@@ -82,7 +88,7 @@ def test_agrees_with_brute_force(
     text = RandomRun(rng, gossips).write(rng.randint(3, 16)).text
     if is_tampered:
         text = tamper(text, rng)
-    verdict = verdict_of(text, tmp_path_factory.getbasetemp())
+    verdict = consistency_of(text, tmp_path_factory.getbasetemp())
     assert (
         (verdict.verdict, verdict.why) == ("valid", "")
         if BruteForceChecker(text).is_valid()
@@ -99,7 +105,7 @@ def test_agrees_on_longer_histories(gossips: bool, tmp_path: Path) -> None:
         text = RandomRun(rng, gossips).write(rng.randint(15, 35)).text
         if seed % 3:
             text = tamper(text, rng)
-        verdict = verdict_of(text, tmp_path)
+        verdict = consistency_of(text, tmp_path)
         found[verdict.verdict, BruteForceChecker(text).is_valid()] += 1
         assert set(found) <= {("valid", True), ("invalid", False)}, f"seed {seed}: {verdict}"
     assert min(found.values()) > 20

@@ -14,6 +14,7 @@ from support.histories import (
     HistoryWriter,
     get,
     history,
+    put,
     put_and_get,
     to_jsonl,
     verdict_of,
@@ -162,3 +163,26 @@ def test_nesting_near_the_recursion_limit(tmp_path: Path) -> None:
     text = to_jsonl(HEADER, put_and_get())
     for depth in range(sys.getrecursionlimit() - 150, sys.getrecursionlimit()):
         assert verdict_of(text.replace("[0]", "[" * depth + "]" * depth), tmp_path).verdict == "unknown"
+
+
+def _with(lines: list[dict[str, Any]], trouble: str) -> str:
+    """Add a get that fails, or one that is interrupted, or the note about malformed lines."""
+    writer = HistoryWriter()
+    writer.lines = lines
+    if trouble == "malformed":
+        writer.add("info", "malformed", [], error="unknown command: putt")
+    elif trouble:
+        writer.begin("get", ["k", None], 99)
+        writer.add(trouble, "get", ["k", None], 99, error="it went wrong", cause="other")
+    return to_jsonl(HEADER, writer.lines)
+
+
+@pytest.mark.parametrize("trouble", ["fail", "info", "malformed"])
+def test_failures_without_a_put_or_get_are_unknown(trouble: str, tmp_path: Path) -> None:
+    joins = (("joinServer", [0]), ("joinClient", [10, 0]), ("stabilize", []))
+    verdict = verdict_of(_with(history(*joins), trouble), tmp_path)
+    assert verdict.verdict == "unknown" and "no put or get succeeded" in verdict.why
+    assert verdict_of(_with(history(*joins), ""), tmp_path).verdict == "valid"
+    for success in (put(10, 0, "red", 1), get(10, 0, None)):
+        assert verdict_of(_with(history(*joins, success), trouble), tmp_path).verdict == "valid"
+    assert verdict_of(_with(history(*joins, ("killServer", [7])), trouble), tmp_path).verdict == "invalid"
