@@ -146,9 +146,13 @@ def to_dict(found: Outcomes, shown: int) -> dict[str, Any]:
         "at_least": found.at_least,
         "summary": heading(found),
         "lines": [_line_to_dict(answers) for answers in found.lines],
-        "errors": [{"line": line, "error": error} for line, error in found.errors.items()],
+        "errors": _errors_to_list(found.errors),
         "outputs": [_outcome_to_dict(outcome, number < shown) for number, outcome in enumerate(found.outcomes)],
     }
+
+
+def _errors_to_list(errors: dict[int, str]) -> list[dict[str, Any]]:
+    return [{"line": line, "error": error} for line, error in errors.items()]
 
 
 def _line_to_dict(answers: LineAnswers) -> dict[str, Any]:
@@ -175,6 +179,7 @@ def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
         fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule]
         printed = outcome.scenario.run(schedule)
         fields["printed"] = [{"line": line, "text": to_text(b"".join(lines))} for line, lines in printed]
+        fields["errors"] = _errors_to_list(outcome.plan.errors)
     return fields
 
 
@@ -194,7 +199,7 @@ def _exchange_to_dict(plan: Plan, exchange: ScheduledExchange) -> dict[str, Any]
 def page(found: Outcomes, shown: int, title: str) -> str:
     """Render a self-contained HTML page with the script, each line's possible answers, and the schedules."""
     script = [_decoded(line) for line in clean(found.script).split(b"\n")[:-1]]
-    fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown)}
+    fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown), "crashes": found.deaths}
     data = json.dumps(fields, ensure_ascii=True, separators=(",", ":")).replace("<", "\\u003c")
     summary = html.escape(qualified_heading(found))
     substitutions = {"{{title}}": html.escape(title), "{{summary}}": summary, "{{data}}": data}

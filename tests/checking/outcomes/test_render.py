@@ -151,3 +151,61 @@ def test_page_of_undecided_lines_and_chunked_exchanges(chromium: Any, tmp_path: 
         assert shown.locator(".answers").last.inner_text() == "k: v | maybe others"
         shown.click("button:has-text('output 1')")
         assert shown.locator(".printed").all_inner_texts() == ["k:v", "k:v"]
+
+
+@pytest.mark.long
+def test_page_shows_only_the_selected_output(chromium: Any, tmp_path: Path) -> None:
+    """If server 1 crashes, the get fails and the last join doesn't."""
+    found = outcomes(f"{PAIR}put 5 k red\nget 6 k\njoinServer 1\n".encode(), deaths=1)
+    crashed = next(outcome for outcome in found.outcomes if not outcome.stdout and 7 not in outcome.plan.errors)
+    (path := tmp_path / "page.html").write_text(page(found, 20, "title"), "utf-8")
+    with opened(chromium, path) as shown:
+        assert "if no server crashes" in shown.inner_text("[aria-pressed=true]")
+        assert "already running" in shown.inner_text("tr:has-text('joinServer 1') >> nth=-1")
+        shown.click(f"button:has-text('output {found.outcomes.index(crashed) + 1}')")
+        assert crashed.plan.errors[6] in shown.inner_text("tr:has-text('get 6 k')")
+        assert not re.search("ERR_KEY|already running", shown.inner_text("#script"))
+
+
+@pytest.mark.long
+def test_gossip_of_a_server_is_shown_before_its_crash(chromium: Any, tmp_path: Path) -> None:
+    found = outcomes(f"{PAIR}put 5 j blue\nput 5 k red\nprintStore 0\nget 6 k\n".encode(), deaths=1)
+    saved = next(outcome for outcome in found.outcomes if outcome.deaths and outcome.exchanges)
+    (path := tmp_path / "page.html").write_text(page(found._replace(outcomes=[saved]), 20, "title"), "utf-8")
+    with opened(chromium, path) as shown:
+        shown.click("button:has-text('output 1')")
+        assert shown.inner_text("tr.gossip + tr.death").strip() == "server 0 crashes"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("browser", ["chromium", "firefox"])
+def test_selection_survives_a_reload(browser: str, request: Any, tmp_path: Path) -> None:
+    (path := tmp_path / "page.html").write_text(page(outcomes(MANY.encode()), 20, "title"), "utf-8")
+    with opened(request.getfixturevalue(browser), path) as shown:
+        shown.dblclick("button:has-text('output 16')")
+        before = shown.inner_text("#script")
+        shown.reload()
+        assert shown.inner_text("[aria-pressed=true]").startswith("output 16")
+        assert shown.inner_text("#script") == before
+
+
+BROKEN_WORDS = """() => [...document.querySelectorAll("td *, td")].flatMap(cell => [...cell.childNodes]).flatMap(node =>
+  [...(node.data ?? "").matchAll(/\\w+/g)].filter(word => {
+    const range = new Range();
+    range.setStart(node, word.index);
+    range.setEnd(node, word.index + word[0].length);
+    return range.getClientRects().length > 1;
+  }).map(word => word[0]))"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("width", [1366, 360])
+def test_page_has_whole_words_and_no_path(width: int, chromium: Any, tmp_path: Path) -> None:
+    path = tmp_path / "page.html"
+    call("--report", str(path), str(ROOT / "examples" / "2-sessions.txt"))
+    assert str(ROOT) not in path.read_text() and str(tmp_path) not in path.read_text()
+    with opened(chromium, path) as shown:
+        shown.set_viewport_size({"width": width, "height": 650})
+        shown.click("button:has-text('output 1')")
+        assert shown.evaluate(BROKEN_WORDS) == []
+        assert shown.evaluate("document.documentElement.scrollWidth") <= width
