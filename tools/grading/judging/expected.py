@@ -3,7 +3,8 @@
 Theory of operation
 -------------------
 Which servers run, how they are linked and which ones a client asks don't depend on gossip; checking/outcomes/plan.py
-computes that. No guarantee spans keys, so each key is tracked separately.
+computes that. No guarantee spans keys, so each key is tracked separately. Keys that the script treats alike share
+the result.
 
 Each server has one write for certain, and may have received others by gossip from its partition. An answer reveals
 which write it had, and rules out older ones. After stabilize, all servers of a partition hold the same write. If there
@@ -30,7 +31,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import groupby, permutations
 from typing import NamedTuple
 
@@ -114,6 +115,16 @@ class _KeyScenario(NamedTuple):
     seen: tuple[tuple[int, int], ...]
 
 
+class _Tracked(NamedTuple):
+    """The automaton of one key."""
+
+    lines: list[bytes]
+    """The lines that it may read, sorted."""
+    steps: list[Transitions]
+    scenarios: int
+    """How many it took to compute."""
+
+
 _INITIAL = _KeyScenario(((0, 0),), (), ())
 _EMPTY = (0, 0)
 
@@ -142,7 +153,7 @@ def allowed_by_plan(plan: Plan, any_order: bool) -> Allowed:
 
     Raises ExpectationError if there are too many possibilities.
     """
-    by_key: dict[bytes, list[_Event]] = {}
+    by_key: dict[bytes, list[Put | Get]] = {}
     common: list[_Event] = [*_links(plan)]
     steps: dict[int, dict[bytes, Transitions]] = {}  # by line
     for event in plan.steps:
@@ -154,14 +165,37 @@ def allowed_by_plan(plan: Plan, any_order: bool) -> Allowed:
             common.append(event)
     common.sort(key=_line)
     budget = MAX_SCENARIOS
+    tracked: dict[Hashable, _Tracked] = {}
     for key, own in sorted(by_key.items()):
         first = bisect_left(common, own[0].line, key=_line)
         links = [event for event in common[:first] if isinstance(event, _Partitions)][-1:]
-        tracker = _KeyTracker(key, any_order, budget)
-        for line, step in tracker.track([*links, *sorted([*own, *common[first:]], key=_line)]):
-            steps[line][key] = step
-        budget = tracker.budget
+        events = [*links, *sorted([*own, *common[first:]], key=_line)]
+        values = sorted({*ERRORS, *(event.value for event in own if isinstance(event, Put))})
+        lines = [key + b":" + value for value in values]
+        usage = _usage(own, common, values)
+        if usage not in tracked or tracked[usage].scenarios > budget:
+            tracker = _KeyTracker(key, any_order, budget)
+            tracked[usage] = _Tracked(lines, [*tracker.track(events)], budget - tracker.budget)
+        alike = tracked[usage]
+        budget -= alike.scenarios
+        renamed: dict[bytes | None, bytes] = dict(zip(alike.lines, lines, strict=True))
+        questions = (event for event in events if isinstance(event, Get | Print))
+        for question, step in zip(questions, alike.steps, strict=True):
+            steps[question.line][key] = tuple({renamed.get(line): after for line, after in one.items()} for one in step)
     return Allowed(tuple(steps.values()))
+
+
+def _usage(own: Sequence[Put | Get], common: Sequence[_Event], values: Sequence[bytes]) -> Hashable:
+    """Describe a key's puts and gets without its name. A value or error is its rank among the sorted *values*."""
+    ranks = {value: rank for rank, value in enumerate(values)}
+    usage: list[Hashable] = [ranks[error] for error in ERRORS]
+    for event in own:
+        place = bisect_left(common, event.line, key=_line)
+        if isinstance(event, Put):
+            usage.append(("put", place, event.client, event.server, ranks[event.value]))
+        else:
+            usage.append(("get", place, event.client, *(ask.server for ask in event.asks)))
+    return tuple(usage)
 
 
 def _line(event: _Event) -> int:
@@ -225,8 +259,8 @@ class _KeyTracker:
         self._lines = [b""]  # the printed line of each write
         self.budget = limit
 
-    def track(self, events: Sequence[_Event]) -> Iterator[tuple[int, Transitions]]:
-        """Yield the line number and automaton step of each question. Raises ExpectationError."""
+    def track(self, events: Sequence[_Event]) -> Iterator[Transitions]:
+        """Yield the automaton step of each question. Raises ExpectationError."""
         states = [frozenset([_INITIAL])]  # each is the set of scenarios that fit some sequence of answers
         partitions: tuple[frozenset[int], ...] = ()
         for event, following, self._later in zip(events, _following(events), _observed_later(events), strict=True):
@@ -242,7 +276,7 @@ class _KeyTracker:
                 for scenarios in states:
                     answers = sorted(self._answers(event, scenarios).items(), key=lambda answer: answer[0] or b"")
                     step.append({line: numbers.setdefault(frozenset(after), len(numbers)) for line, after in answers})
-                yield event.line, tuple(step)
+                yield tuple(step)
                 states = [*numbers]
             else:
                 states = [
