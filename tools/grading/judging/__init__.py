@@ -5,6 +5,8 @@ script_rules, network, pitfalls  what a script may assume of any implementation
 output, patterns, crashes        parse stdout, and interpret the end of a run
 expected, allowed, matching      with `check = "outputs"`: compute the correct outputs, and align a run with them
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
+divisions                        where the answers in an output can end, and where a person would see them end
+blame                            which of several contradicting answers are marked wrong
 shared_checkers                  lets the many ways to divide a run share their work
 guarantees, spread, write_order  the guarantee checker
 marking                          turns either check into a mark with feedback

@@ -14,7 +14,7 @@ that it misses violations that only a case analysis would show. docs/testing.md 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from enum import Enum
 from typing import NamedTuple, assert_never
 
@@ -61,14 +61,14 @@ class RunViolation(NamedTuple):
     """The line with the wrong answer, or 0 if the run as a whole is at fault."""
     message: str
     contradicts: int = 0
-    """If servers have diverged, the line with the other answer."""
+    """The line that the answer contradicts: another server's answer, or what ordered two writes the other way."""
     unanswered: int = 0
     """If the run as a whole is at fault, the first line without an answer."""
     output_line: int = 0
     """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
 
 
-class _Access(NamedTuple):
+class Access(NamedTuple):
     """One key and its value, as written by a put or shown by a get or printStore."""
 
     line: int
@@ -78,7 +78,7 @@ class _Access(NamedTuple):
     value: bytes
     """ERR_KEY if a store doesn't have the key."""
 
-    def __deepcopy__(self, _: object) -> _Access:
+    def __deepcopy__(self, _: object) -> Access:
         return self  # It is immutable, and most of what a checker holds.
 
     def __str__(self) -> str:
@@ -103,15 +103,15 @@ class GuaranteeChecker:
         self._allow_err_key = allow_err_key
         self._spread = Spread(durable, client_cache)
         self._order = WriteOrder()
-        self._puts: list[_Access] = []  # by write number
-        self._predecessors: dict[int, _Access] = {}  # by write: what its client had last seen of the key
+        self._puts: list[Access] = []  # by write number
+        self._predecessors: dict[int, Access] = {}  # by write: what its client had last seen of the key
         self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
         self._writes_of: dict[tuple[bytes, bytes], list[int]] = {}  # by key and value
         self._values: set[bytes] = set()  # of all keys
-        self._sessions: dict[tuple[int, bytes], tuple[int, _Access]] = {}  # a client's latest write or read of a key
+        self._sessions: dict[tuple[int, bytes], tuple[int, Access]] = {}  # a client's latest write or read of a key
         self._cached: dict[tuple[int, bytes], bytes | None] = {}  # by client and key; None if it could be any value
         self._dependencies: defaultdict[int, int] = defaultdict(int)  # what each client may require of a server
-        self._agreed: dict[tuple[Agreement, bytes], _Access] = {}  # the first answer that each agreement covered
+        self._agreed: dict[tuple[Agreement, bytes], Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
 
     @property
@@ -119,25 +119,34 @@ class GuaranteeChecker:
         """The keys so far. A store that leaves one out is checked as if its value were ERR_KEY."""
         return self._writes_to.keys()
 
-    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
-        """Return the violations in the answer to a get or printStore, at most one per key."""
-        return [violation for read in self._reads(line, command, answer) if (violation := self._check_read(read))]
+    def required_keys(self, server: int) -> set[bytes]:
+        """Return the keys that a server's store must have."""
+        certain = self._spread.must[server]
+        return {
+            key for key, puts in self._writes_to.items() if puts & certain and (key, ERR_KEY) not in self._writes_of
+        }
+
+    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> dict[bytes, RunViolation]:
+        """Return the violations in the answer to a get or printStore, by key."""
+        reads = self._reads(line, command, answer)
+        return {read.key: violation for read in reads if (violation := self.check_read(read))}
+
+    def agreement_on(self, read: Access) -> Agreement | None:
+        """Return the servers that had to show the same value as in this read, if any."""
+        return None if read.value == ERR_DEP or self._may_be_cached(read) else self._agreement(read)
 
     def is_wrong(self, line: int, command: Command, key: bytes, value: bytes) -> bool:
         """Check one line of an answer. The result doesn't depend on the other lines."""
-        return self._check_read(_Access(line, command.known_name, command.ids[0], key, value)) is not None
+        return self.check_read(Access(line, command.known_name, command.ids[0], key, value)) is not None
 
     def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
         """Advance past a valid command, and learn from its answer if that is known."""
         match command.known_name:
             case "get" | "printStore":
-                if answer is not None:
-                    for read in self._reads(line, command, answer):
-                        self._learn(read)
-                elif command.name == "get":
-                    self._cached[command.ids[0], command.key] = None
+                self.apply_reads(command, () if answer is None else self._reads(line, command, answer))
             case "put":
-                self._put(_Access(line, "put", command.ids[0], command.key, command.value))
+                self._put(Access(line, "put", command.ids[0], command.key, command.value))
+                self._dependencies[command.ids[0]] = self._spread.heard_of[command.ids[0]]
             case "stabilize":
                 self._stabilize_lines.add(line)
                 self._spread.stabilize(line)
@@ -147,32 +156,41 @@ class GuaranteeChecker:
                 pass
             case _:
                 assert_never(command.known_name)
-        if command.name in ("put", "get"):
-            self._dependencies[command.ids[0]] = self._spread.heard_of[command.ids[0]]
 
-    def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> Iterator[_Access]:
-        for key in [command.key] if command.name == "get" else sorted({*self._writes_to, *answer}):
-            yield _Access(line, command.known_name, command.ids[0], key, answer.get(key, ERR_KEY))
+    def apply_reads(self, command: Command, reads: Collection[Access]) -> None:
+        """Advance past a get or printStore, and learn from the part of its answer that is known."""
+        for read in reads:
+            self._learn(read)
+        if command.name == "get":
+            client = command.ids[0]
+            self._dependencies[client] = self._spread.heard_of[client]
+            if not reads:
+                self._cached[client, command.key] = None
 
-    def _servers(self, read: _Access) -> set[int]:
+    def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[Access]:
+        name, node = command.known_name, command.ids[0]
+        keys = [command.key] if name == "get" else sorted({*self._writes_to, *answer})
+        return [Access(line, name, node, key, answer.get(key, ERR_KEY)) for key in keys]
+
+    def _servers(self, read: Access) -> set[int]:
         """Return the servers that may have answered."""
         return self._spread.network.servers_of(read.node) if read.command == "get" else {read.node}
 
-    def _may_refuse(self, read: _Access) -> bool:
+    def _may_refuse(self, read: Access) -> bool:
         """Check whether one of the client's servers may be missing a write that the client depends on."""
         return bool(self._dependencies[read.node] & ~self._spread.certain(self._servers(read)))
 
-    def _may_be_cached(self, read: _Access) -> bool:
+    def _may_be_cached(self, read: Access) -> bool:
         """Check whether the client may have answered from its cache instead of printing ERR_DEP."""
         has_value = self._cached.get((read.node, read.key), b"") in (None, read.value)
         return self._client_cache and has_value and self._may_refuse(read)
 
-    def _agreement(self, read: _Access) -> Agreement | None:
+    def _agreement(self, read: Access) -> Agreement | None:
         return self._spread.agreement(self._servers(read), self._writes_to[read.key])
 
     # -- learning ------------------------------------------------------------------------------------------
 
-    def _put(self, put: _Access) -> None:
+    def _put(self, put: Access) -> None:
         write = self._order.add()
         self._puts.append(put)
         self._values.add(put.value)
@@ -184,23 +202,25 @@ class GuaranteeChecker:
         self._advance_session(put, write)
         self._cached[put.node, put.key] = put.value
 
-    def _advance_session(self, access: _Access, write: int) -> None:
+    def _advance_session(self, access: Access, write: int) -> None:
         previous, _ = self._sessions.get((access.node, access.key), (None, None))
         if previous != write:
             self._sessions[access.node, access.key] = write, access
             if previous is not None:
                 self._order.learn(1 << previous, write, access.line)
 
-    def _learn(self, read: _Access) -> None:
+    def _learn(self, read: Access) -> None:
         if read.value == ERR_DEP:
             return
         from_server = not self._may_be_cached(read)
         agreement = self._agreement(read) if from_server else None
-        if agreement:
-            self._agreed.setdefault((agreement, read.key), read)
         if read.value == ERR_KEY:
+            if agreement and not self.check_read(read):
+                self._agreed.setdefault((agreement, read.key), read)
             return
         writes = [write for write in self._writes_of.get((read.key, read.value), ()) if not self._rule_out(read, write)]
+        if agreement and writes:
+            self._agreed.setdefault((agreement, read.key), read)
         if read.command == "get":
             self._cached[read.node, read.key] = read.value if writes else None
         if len(writes) != 1:  # the answer is wrong, or several puts wrote this value
@@ -217,7 +237,7 @@ class GuaranteeChecker:
 
     # -- the rules -----------------------------------------------------------------------------------------
 
-    def _check_read(self, read: _Access) -> RunViolation | None:
+    def check_read(self, read: Access) -> RunViolation | None:
         writes = self._writes_of.get((read.key, read.value))
         if read.value in ERRORS:
             if writes:  # the script put this very text, so it may be a value
@@ -230,7 +250,7 @@ class GuaranteeChecker:
         violations = [self._rule_out(read, write) for write in writes]
         return violations[-1] if all(violations) else None
 
-    def _check_refusal(self, read: _Access) -> RunViolation | None:
+    def _check_refusal(self, read: Access) -> RunViolation | None:
         if self._may_refuse(read):
             return None
         servers, dependencies = self._servers(read), self._dependencies[read.node]
@@ -240,7 +260,7 @@ class GuaranteeChecker:
         reason = f"after line {since} {_name(servers)} must have every write that the client could depend on"
         return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}")
 
-    def _rule_out(self, read: _Access, write: int | None) -> RunViolation | None:
+    def _rule_out(self, read: Access, write: int | None) -> RunViolation | None:
         """Return the reason why a read can't have returned this write (None for no value), if there is one."""
         newer = self._writes_to[read.key] if write is None else self._order.newer_than(write)
         violation = self._check_session(read, write, newer)
@@ -248,7 +268,7 @@ class GuaranteeChecker:
             return violation
         return self._check_reach(read, write) or self._check_agreement(read) or self._check_stored(read, write, newer)
 
-    def _check_session(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
+    def _check_session(self, read: Access, write: int | None, newer: int) -> RunViolation | None:
         if (read.node, read.key) not in self._sessions:
             return None
         latest, earlier = self._sessions[read.node, read.key]
@@ -260,9 +280,9 @@ class GuaranteeChecker:
             return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence)
         kind, verb = (Kind.READ_YOUR_WRITES, "read ") if earlier.command == "put" else (Kind.MONOTONIC_READS, "")
         result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
-        return _violation(kind, read, f"{earlier}, then {result} in line {read.line}{self._evidence(write, latest)}")
+        return self._out_of_order(kind, read, f"{earlier}, then {result} in line {read.line}", write, latest)
 
-    def _check_reach(self, read: _Access, write: int | None) -> RunViolation | None:
+    def _check_reach(self, read: Access, write: int | None) -> RunViolation | None:
         servers = self._servers(read)
         if write is None or union(self._spread.may, servers) >> write & 1:
             return None
@@ -273,14 +293,13 @@ class GuaranteeChecker:
         origin = f"that value, written in line {self._puts[write].line},"
         return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}")
 
-    def _check_agreement(self, read: _Access) -> RunViolation | None:
+    def _check_agreement(self, read: Access) -> RunViolation | None:
         agreement = self._agreement(read)
         if agreement is None or (first := self._agreed.get((agreement, read.key), read)).value == read.value:
             return None
-        message = f"After the stabilize in line {agreement.line}, {first}, but {read}."
-        return RunViolation(Kind.CONVERGENCE, read.line, message, first.line)
+        return disagreement(agreement, read, first)
 
-    def _check_stored(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
+    def _check_stored(self, read: Access, write: int | None, newer: int) -> RunViolation | None:
         servers = self._servers(read)
         missing = self._spread.certain(servers) & newer
         if not missing:
@@ -298,20 +317,28 @@ class GuaranteeChecker:
             kind, reason = Kind.RETENTION, f"{_name(servers)} had accepted {value}"
         else:
             kind, reason = Kind.RETENTION, f"line {since} showed that {_name(servers)} had {value}"
-        return _violation(kind, read, f"{read}, but {reason}{self._evidence(write, lost)}")
+        return self._out_of_order(kind, read, f"{read}, but {reason}", write, lost)
 
-    def _evidence(self, older: int | None, newer: int) -> str:
-        """Say why one write supersedes another, unless the same client wrote both."""
+    def _out_of_order(self, kind: Kind, read: Access, sentence: str, older: int | None, newer: int) -> RunViolation:
+        """Report a read of a superseded write. Say why it is superseded, unless the same client wrote both."""
         if older is None or self._puts[older].node == self._puts[newer].node:
-            return ""
+            return _violation(kind, read, sentence)
         winner, loser = (printable(self._puts[write].value) for write in (newer, older))
         line = self._order.established_in(older, newer)
         if line == self._puts[newer].line:
-            return f"; {self._predecessors[newer]} before writing {winner}"
-        return f"; line {line} implies that {winner} supersedes {loser}"
+            return _violation(kind, read, f"{sentence}; {self._predecessors[newer]} before writing {winner}")
+        violation = _violation(kind, read, f"{sentence}; line {line} implies that {winner} supersedes {loser}")
+        return violation._replace(contradicts=line)
 
 
-def _violation(kind: Kind, read: _Access, sentence: str) -> RunViolation:
+def disagreement(agreement: Agreement, read: Access, other: Access) -> RunViolation:
+    """Blame a read for differing from another, although their servers had to agree."""
+    first, second = sorted((read, other))
+    message = f"After the stabilize in line {agreement.line}, {first}, but {second}."
+    return RunViolation(Kind.CONVERGENCE, read.line, message, other.line)
+
+
+def _violation(kind: Kind, read: Access, sentence: str) -> RunViolation:
     return RunViolation(kind, read.line, f"{capital(sentence)}.")
 
 

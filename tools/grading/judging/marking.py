@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import unicodedata
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import zip_longest
+from itertools import islice, zip_longest
 from typing import NamedTuple
 
 from formats.text import printable, to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
+from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import Matched, divide, lines_lost, match, spans_as_printed
 from tools.grading.judging.output import ParsedOutput, with_keys
@@ -24,6 +25,8 @@ from tools.grading.running.sandbox import RunResult
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
 
+MAX_KEPT_ANSWERS = 60
+_MAX_KEPT_LENGTH = 2_000
 _MAX_ALTERNATIVES = 3
 _MAX_SENTENCES = 6
 _MAX_UNMATCHED = 5
@@ -32,6 +35,8 @@ _MAX_DIAGNOSES = 3
 _MAX_DIAGNOSED_LINES = 2_000
 _MAX_DIAGNOSED_ANSWERS = 5_000
 _MAX_OUTPUT_BYTES = 20_000
+_MAX_DIVIDED_SIZE = 20_000_000
+"""Lines of the script times lines of the output."""
 
 
 class Difference(NamedTuple):
@@ -83,30 +88,49 @@ class Mark(NamedTuple):
     """Whether the program started another process."""
     starved: bool = False
     """Whether it failed while it was starved of CPU."""
+    advice: tuple[str, ...] = ()
+    """The notes that are for the teacher, who alone can change the settings or the machine."""
+    answers: tuple[tuple[int, str], ...] = ()
+    """If some answers are wrong: the first answers, right or wrong, shortened and with their script lines."""
 
     @property
     def share(self) -> float:
         """The fraction of the points earned."""
         return self.gained / self.total
 
+    def for_student(self) -> Mark:
+        """Return the mark without the advice for the teacher."""
+        return self._replace(notes=tuple(note for note in self.notes if note not in self.advice), advice=())
 
-def mark(case: Case, run: RunResult) -> Mark:
-    """Mark a run as the case's settings demand, with feedback if it failed."""
+
+def mark(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
+    """Mark a run as the case's settings demand, with feedback if it failed.
+
+    *explain* adds the `reasons` to a case. It is called only if they are needed.
+    """
+    advice = [run.hint] if run.hint else []
+    hinted, run = run, run._replace(hint="")
     check = check_guarantees if case.settings.check == "guarantees" else compare_output
-    result = check(case, run)._replace(forked=run.forked)
+    result = compare_output(case, run, explain) if check is compare_output else check(case, run)
     if result.correct:
-        return result
-    result = result._replace(environment_cause=environment_cause(run), starved=run.starved)
-    if not run.stdout and run.ending == "ended" and run.status:
-        result = result._replace(startup_error=" ".join(notes_of_stderr(run)))
+        return result._replace(forked=run.forked)
+    notes = [*result.notes]
     if result.sole_fault:
-        note = "All answers are correct. The test earns no points only because of the following."
-        result = result._replace(notes=(note, *result.notes))
-    for pattern in candidate_patterns([(case, run.stdout)]):
-        if check(case.with_pattern(pattern), run).correct:
-            hint = f"Only the output format is wrong. This setting would accept it: {as_setting(pattern)}"
-            return result._replace(notes=(*result.notes, hint), suggested_pattern=pattern)
-    return result
+        notes.insert(0, "All answers are correct. The test earns no points only because of the following.")
+    patterns = candidate_patterns([(case, run.stdout)])
+    if pattern := next((pattern for pattern in patterns if check(case.with_pattern(pattern), run).correct), ""):
+        notes.append("Only the output format is wrong.")
+        advice.append(f"This setting would accept it: {as_setting(pattern)}")
+    failed_at_start = not run.stdout and run.ending == "ended" and run.status
+    return result._replace(
+        notes=(*notes, *advice),
+        suggested_pattern=pattern,
+        startup_error=" ".join(notes_of_stderr(run)) if failed_at_start else "",
+        environment_cause=environment_cause(hinted),
+        forked=run.forked,
+        starved=run.starved,
+        advice=tuple(advice),
+    )
 
 
 def check_guarantees(case: Case, run: RunResult) -> Mark:
@@ -128,13 +152,15 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
             tuple(why[:_MAX_SENTENCES]),
             more_why=len(why[_MAX_SENTENCES:]),
         )
-        for line, why in reasons.items()
+        for line, why in sorted(reasons.items())
     )
     result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+    if differences:
+        result = result._replace(answers=_first_answers(verdict.answers.items()))
     return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
 
 
-def compare_output(case: Case, run: RunResult) -> Mark:
+def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
     """Mark a run line by line against the nearest correct output."""
     output = ParsedOutput(case, run.stdout)
     free = case.settings.order == "free"
@@ -146,10 +172,12 @@ def compare_output(case: Case, run: RunResult) -> Mark:
         scored = _align(case, output, finished)
     matched, nearest, gained, total = scored
     interrupted = _interrupted_answer(case, run, matched)
-    differences = []
+    differences: list[Difference] = []
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
     for number, (question, got, correct, (unmatched, more_unmatched)) in enumerate(rows):
         if _score(got, correct, free) < max(1, len(correct)):
+            if explain and not differences:
+                case = explain(case)
             alternatives = case.allowed.alternatives(nearest, number)
             expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
             why = tuple(_why(case, number, got, correct, finished))
@@ -168,7 +196,10 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     notes += _diagnose(case, complete, matched.extra, wrong_lines)
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
-    if case.questions and case.settings.credit == "script" and not (differences or matched.extra):
+    if differences:
+        lines = (question.line for question in case.questions)
+        return result._replace(answers=_first_answers(zip(lines, matched.answers, strict=True)))
+    if case.questions and case.settings.credit == "script" and not matched.extra:
         return result._replace(sole_fault=" ".join(notes))
     return result
 
@@ -192,12 +223,23 @@ def _align(case: Case, output: ParsedOutput, finished: bool) -> _Scored:
         gained += int(finished and not case.questions) - len(matched.extra)
         return _Scored(matched, nearest, gained, sum(max(1, len(correct)) for correct in nearest) or 1)
 
-    best = score(match(case.questions, output.answers, case.allowed, free, finished))
+    best = score(match(case.questions, output.answers, case.allowed, free, finished, _natural_ends(case, output)))
     spans = spans_as_printed(case.questions, output.answers, best.matched.spans)
     if spans == best.matched.spans:
         return best
     printed = score(divide(case.questions, output.answers, case.allowed, spans, finished))
     return printed if (printed.gained, printed.total) == (best.gained, best.total) else best
+
+
+def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
+    """Yield where a person would see each answer end, as far as the format is correct."""
+    if len(case.script) * len(output.answers) > _MAX_DIVIDED_SIZE:
+        return
+    divisions = Divisions(case, output.answers, cut_off=False)
+    end = 0
+    for line, ends in divisions.natural()[0].items():
+        end = divisions.ends_after(line, end, ends)[-1]
+        yield end
 
 
 def _ends_early(case: Case, output: ParsedOutput, scored: _Scored) -> bool:
@@ -244,9 +286,10 @@ def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines:
         bugs = [
             violation
             for violation in verdict.violations
-            if (violation.kind is Kind.ISOLATION and (extra or violation.line in wrong_lines)) or violation.contradicts
+            if (violation.kind is Kind.ISOLATION and (extra or violation.line in wrong_lines))
+            or (violation.kind is Kind.CONVERGENCE and violation.contradicts)
         ]
-        yield from (bug.message for bug in bugs[:_MAX_DIAGNOSES])
+        yield from [*dict.fromkeys(bug.message for bug in bugs)][:_MAX_DIAGNOSES]
         explained = {line for bug in bugs for line in verdict.answers[bug.line]}
         extra = [line for line in extra if line not in explained]
     for lines, singular, plural in (
@@ -307,7 +350,10 @@ def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLi
                     yield "ERR_DEP requires that the client has written or read a newer value than its servers have."
                 elif line and case.questions[number].key and len(possible) > 1:  # `explain` doesn't cover these
                     yield _why_impossible(line[len(key) + 1 :])
-                yield from case.reasons.get(case.questions[number].line, {}).get(key, ())
+                reasons = case.reasons.get(case.questions[number].line, {}).get(key, ())
+                if not (reasons or line or line in possible or case.questions[number].key):
+                    yield f"The key {to_text(key)} is missing."
+                yield from reasons
 
 
 def _why_impossible(value: bytes) -> str:
@@ -341,6 +387,11 @@ def _character_name(character: str) -> str:
 
 def _format_answer(answer: Sequence[bytes] | None) -> str:
     return "\n".join(map(to_text, answer)) if answer else NOTHING
+
+
+def _first_answers(answers: Iterable[tuple[int, Sequence[bytes] | None]]) -> tuple[tuple[int, str], ...]:
+    first = islice(answers, MAX_KEPT_ANSWERS)
+    return tuple((line, _format_answer(answer)[:_MAX_KEPT_LENGTH]) for line, answer in first if answer is not None)
 
 
 def _is_text(data: bytes) -> bool:

@@ -12,6 +12,9 @@ cost in lost lines, and the states of the keys' automata (see `Allowed`). Only t
 lines that are bound to be missing or extra later are charged at once. Costs never decrease, so the result is optimal if
 it costs no more than any alignment that was dropped. Otherwise the search is repeated with a wider beam.
 
+The search starts from the alignment that a person would see, and drops every alignment that is bound
+to cost more than the best one so far.
+
 An empty store prints nothing. If a program crashed or was killed, it gets credit for an empty store only if it printed
 something later, since nothing else shows that it got that far. A program that should print something, and prints
 nothing at all, gets no credit.
@@ -52,12 +55,20 @@ class Matched(NamedTuple):
 
 
 def match(
-    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, free: bool = False, finished: bool = True
+    questions: Sequence[Question],
+    printed: Sequence[Line],
+    allowed: Allowed,
+    free: bool = False,
+    finished: bool = True,
+    guess: Iterable[int] = (),
 ) -> Matched:
-    """Assign lines to questions. With *free*, a store may be in any order. *finished* means a clean exit."""
+    """Assign lines to questions. With *free*, a store may be in any order. *finished* means that it didn't crash.
+
+    *guess* is where the answers probably end. The better it is, the less is searched.
+    """
     spans = _in_place(printed, allowed, free)
     if spans is None:
-        spans = _Aligner(questions, printed, allowed, free, finished).best()
+        spans = _Aligner(questions, printed, allowed, free, finished).best(guess)
     return divide(questions, printed, allowed, spans, finished)
 
 
@@ -209,6 +220,7 @@ class _Aligner:
                 widths[key] = max(widths[key], *(1 + after for correct in steps[key] for after in correct.values()))
         self._offsets = dict(zip(widths, accumulate(widths.values(), initial=0), strict=False))  # in `_States`
         self._masks = {key: (1 << width) - 1 for key, width in widths.items()}
+        self._start = _Alignment(None, 0, 0, sum(1 << offset for offset in self._offsets.values()))
         self._cache: dict[tuple[int, _States], _Possible] = {}
         # A wrong line costs 1 more than a missing one, and so does each incomplete answer. This breaks ties in favour
         # of a line that answers a get rather than a small part of a store.
@@ -218,13 +230,17 @@ class _Aligner:
         maximum = [sum(correct != {None} for correct in lines.values()) for lines in allowed.lines]
         self._min_lines = [*accumulate(minimum[::-1], initial=0)][::-1]  # from each question to the end
         self._max_lines = [*accumulate(maximum[::-1], initial=0)][::-1]
+        correct = {line for lines in allowed.lines for possible in lines.values() for line in possible}
+        is_wrong = [bool(key) and line not in correct for key, line in printed]  # wherever it stands
+        self._wrong_lines = [*accumulate(is_wrong[::-1], initial=0)][::-1]  # from each line to the end
 
-    def best(self) -> list[_Span]:
+    def best(self, guess: Iterable[int]) -> list[_Span]:
         """Return the spans that give the best mark."""
         steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._offsets) // 100)
         limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))
+        alignment = self._follow(iter(guess))
         while True:
-            alignment, dropped = self._search(limit)
+            alignment, dropped = self._search(limit, alignment)
             limit *= 10
             if alignment.cost <= dropped or limit * steps > _MAX_STEPS:
                 break
@@ -234,10 +250,25 @@ class _Aligner:
             found.append(span)
         return found[::-1]
 
-    def _search(self, limit: int) -> tuple[_Alignment, float]:
-        """Search with a beam of width *limit*. Return the best alignment and the lowest cost that was dropped."""
+    def _follow(self, guess: Iterator[int]) -> _Alignment:
+        """Let each answer end where *guess* says. Where it can't, take the end that promises the lowest cost."""
+        spans, read, total, states = self._start
+        for number in range(len(self._questions)):
+            wanted = next(guess, None)
+            *_, end, cost, states = min(
+                (end != wanted, cost + self._least_loss(number + 1, end) * self._line_cost, -end, end, cost, after)
+                for end, cost, after in self._answers(number, read, states, math.inf)
+            )
+            spans, read, total = (spans, (read, end)), end, total + cost
+        return _Alignment(spans, read, total + (len(self._printed) - read) * self._line_cost, states)
+
+    def _search(self, limit: int, best: _Alignment) -> tuple[_Alignment, float]:
+        """Search with a beam of width *limit*, for an alignment that is at least as good as the *best* so far.
+
+        Return the best alignment and the lowest cost that didn't fit in the beam.
+        """
         dropped = math.inf
-        beam = [self._ranked(0, _Alignment(None, 0, 0, sum(1 << offset for offset in self._offsets.values())))]
+        beam = [self._ranked(0, self._start)]
         for number in range(len(self._questions)):
             found: dict[tuple[int, _States], _Alignment] = {}
             done: set[tuple[int, _States]] = set()
@@ -246,15 +277,13 @@ class _Aligner:
                 if (alignment.read, alignment.states) in done:
                     continue
                 done.add((alignment.read, alignment.states))
-                if alignment.read < len(self._printed):
-                    heappush(
-                        beam,
-                        self._ranked(
-                            number,
-                            alignment._replace(read=alignment.read + 1, cost=alignment.cost + self._line_cost + 2),
-                        ),
-                    )
-                for end, cost, states in self._answers(number, alignment.read, alignment.states):
+                skipped = alignment._replace(read=alignment.read + 1, cost=alignment.cost + self._line_cost + 2)
+                spare = (best.cost - alignment.cost) / self._line_cost
+                if skipped.read <= len(self._printed) and 1 + self._least_loss(number, skipped.read) <= spare:
+                    heappush(beam, self._ranked(number, skipped))
+                for end, cost, states in self._answers(number, alignment.read, alignment.states, spare):
+                    if alignment.cost + cost + self._least_loss(number + 1, end) * self._line_cost > best.cost:
+                        continue
                     if (end, states) not in found or alignment.cost + cost < found[end, states].cost:
                         found[end, states] = _Alignment(
                             (alignment.spans, (alignment.read, end)), end, alignment.cost + cost, states
@@ -262,8 +291,15 @@ class _Aligner:
             dropped = min([dropped, *(loss for loss, *_ in beam[:1])])
             beam = [self._ranked(number + 1, alignment) for alignment in found.values()]
             heapify(beam)
+        if not beam or beam[0][0] > best.cost:
+            return best, dropped
         cost, *_, alignment = beam[0]
         return alignment._replace(cost=cost), dropped
+
+    def _least_loss(self, number: int, read: int) -> int:
+        """Return a lower bound on the lines lost from this question and line on."""
+        left = len(self._printed) - read
+        return max(self._min_lines[number], left) - min(self._max_lines[number], left - self._wrong_lines[read])
 
     def _ranked(self, number: int, alignment: _Alignment) -> tuple[int, int, int, _Alignment]:
         """Make a heap entry, ordered by a lower bound on the final cost and then by the lines left."""
@@ -273,13 +309,17 @@ class _Aligner:
         )  # lines that will be missing or extra
         return alignment.cost + gap * self._line_cost, left, next(self._number), alignment
 
-    def _answers(self, number: int, start: int, states: _States) -> Iterator[tuple[int, int, _States]]:
-        """Yield the end, cost and next states of each possible answer that begins at *start*."""
+    def _answers(self, number: int, start: int, states: _States, spare: float) -> Iterator[tuple[int, int, _States]]:
+        """Yield the end, cost and next states of each possible answer that begins at *start*.
+
+        Stop when longer answers, with those that follow them, must lose more than *spare* lines.
+        """
         question, (correct, needed, if_empty) = self._questions[number], self._correct(number, states)
         reached = self._finished or start < len(self._printed)
         missing = needed or int(not reached)
         yield start, missing * self._line_cost + bool(missing), if_empty
         after = if_empty
+        spare -= max(0, self._min_lines[number] - (len(self._printed) - start))  # lines that are bound to be missing
         indexes = {key: index for index, key in enumerate(correct)}
         shown: dict[bytes, bool] = {}  # whether the key has a correct line
         found = last = 0
@@ -303,6 +343,8 @@ class _Aligner:
                     unsorted = unsorted or (indexes[key] < last and not self._free)
                     last = indexes[key]
                 after = self._with_states(after, key, lines.get(line) or reduce(or_, values))
+            if size - found + unsorted + self._wrong_lines[start + size] > spare:
+                break
             cost = lines_lost(len(shown) + needed, size, found, unsorted)
             yield start + size, cost * self._line_cost + bool(cost) + size - found, after
 

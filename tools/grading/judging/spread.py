@@ -43,6 +43,9 @@ class Spread:
         self._agreements: list[Agreement] = []
         self._arrivals: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)  # (line, additions to `must`)
         self._breaks: list[tuple[int, set[int]]] = []  # (line, both ends)
+        self._hearing: list[set[int]] = []  # the partitions of all nodes
+        self._carrying: list[set[int]] = []  # the partitions of the nodes that keep values
+        self._inlets: list[tuple[Agreement, int, int, bool]] = []  # see `_find_paths`
 
     def reconfigure(self, line: int, command: Command) -> None:
         """Apply a command that starts or kills a node, or changes a connection."""
@@ -57,6 +60,7 @@ class Spread:
         for client in losing_a_link & network.clients:
             self._carried[client] = self.may[client]
         network.apply(command)
+        self._find_paths()
         self._gossip()
 
     def put(self, line: int, client: int, write: int) -> None:
@@ -80,6 +84,7 @@ class Spread:
                 writes |= self._somewhere.pop(servers)
             self.held_by_all(line, partition, writes)
             self._agreements.append(Agreement(line, partition))
+        self._find_paths()
         self._gossip()
 
     def held_by_one(self, line: int, servers: Set[int], writes: int) -> None:
@@ -98,7 +103,7 @@ class Spread:
 
     def certain(self, servers: Iterable[int]) -> int:
         """Return the writes that all of these servers must have."""
-        return reduce(and_, (self.must[server] for server in servers))
+        return reduce(and_, map(self.must.__getitem__, servers))
 
     def certain_since(self, servers: Iterable[int], write: int) -> int:
         """Return the line since which all of these servers must have had a write."""
@@ -133,21 +138,28 @@ class Spread:
             for servers in [servers for servers in self._somewhere if server in servers]:
                 del self._somewhere[servers]
 
-    def _gossip(self) -> None:
-        """Extend the upper bounds over every working connection."""
+    def _find_paths(self) -> None:
+        """Work out how writes can travel, until the connections or the agreements change."""
         network = self.network
         everyone = network.running | network.clients
         carriers = everyone if self._client_cache else network.running
-        for bound, nodes in ((self.heard_of, everyone), (self.may, carriers)):
-            for partition in network.partitions(nodes):
+        self._hearing, self._carrying = network.partitions(everyone), network.partitions(carriers)
+        self._inlets = [  # each link into an agreement, and whether it is from a client that has no other servers
+            (agreement, server, node, node in network.clients and network.servers_of(node) <= agreement.servers)
+            for agreement in self._agreements
+            for server in agreement.servers
+            for node in (network.links[server] & carriers) - agreement.servers
+        ]
+
+    def _gossip(self) -> None:
+        """Extend the upper bounds over every working connection."""
+        for bound, partitions in ((self.heard_of, self._hearing), (self.may, self._carrying)):
+            for partition in partitions:
                 bound.update(dict.fromkeys(partition, union(bound, partition)))
-        for agreement in self._agreements:
-            for server in agreement.servers:
-                for node in (network.links[server] & carriers) - agreement.servers:
-                    is_local = node in network.clients and network.servers_of(node) <= agreement.servers
-                    agreement.incoming |= (self._carried if is_local else self.may)[node] & ~self.must[server]
+        for agreement, server, node, is_local in self._inlets:
+            agreement.incoming |= (self._carried if is_local else self.may)[node] & ~self.must[server]
 
 
 def union(bound: Mapping[int, int], nodes: Iterable[int]) -> int:
     """Return the writes that are in the bound of any of these nodes."""
-    return reduce(or_, (bound[node] for node in nodes), 0)
+    return reduce(or_, map(bound.__getitem__, nodes), 0)

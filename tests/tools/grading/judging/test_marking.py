@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-import pytest
-from support.cases import CORRECT, case, marked
+import cProfile
+import re
+from random import Random
 
+import pytest
+from support.cases import CORRECT, case, marked, wrong_lines
+
+from tools.grading.judging.marking import mark
 from tools.grading.judging.settings import CONFLICTS
 from tools.grading.results.reporters import failure_details, to_dict
 from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.running.sandbox import RunResult
 
 CUT = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nbreakConnection 0 1\nput 5 x a\n"
 
@@ -55,3 +61,80 @@ def test_wrong_stores_are_quoted_as_printed(order: str, stores: list[str]) -> No
     script = CUT + b"put 5 w d\nput 6 v c\nput 6 x b\nprintStore 0\nprintStore 0"
     result = marked("\n".join(stores).encode(), script=script, order=order)
     assert [difference.got for difference in result.differences] == stores
+
+
+def test_hint_about_the_machine_is_only_for_the_teacher() -> None:
+    result = mark(case(check="guarantees"), RunResult(b"", b"denied", "ended", 1, hint="Set TMPDIR."))
+    assert "Set TMPDIR." in result.notes and "TMPDIR" not in str(result.for_student().notes)
+
+
+def stores_that_lose_keys(keys: int, writers: int, has_gossip: bool, lost: list[int]) -> tuple[bytes, list[list[str]]]:
+    """Return a script that prints five stores before and after stabilize, and stores of which the last lose a key."""
+    prints = [f"printStore {server}" for server in range(5)]
+    script = [f"joinServer {server}\njoinClient {server + 5} {server}" for server in range(5)]
+    script += [*(f"put {5 + key % writers} k{key:03} v{key}" for key in range(keys)), *prints, "stabilize", *prints]
+    stores = [[key for key in range(keys) if has_gossip or key % writers == server] for server in range(5)]
+    stores += [[key for key in range(keys) if key != one] for one in lost]
+    return "\n".join(script).encode(), [[f"k{key:03}:v{key}" for key in store] for store in stores]
+
+
+def printed(stores: list[list[str]]) -> bytes:
+    return "".join(f"{line}\n" for store in stores for line in store).encode()
+
+
+@pytest.mark.parametrize(
+    ("check", "writers", "has_gossip", "is_sorted"),
+    [
+        ("guarantees", 5, False, True),
+        ("guarantees", 5, False, False),
+        ("guarantees", 1, True, True),
+        ("outputs", 5, False, True),
+        ("outputs", 5, True, True),
+    ],
+)
+def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool, is_sorted: bool) -> None:
+    lost = [39, 0, 17, 1, 17] if check == "guarantees" else [9, 30, 17, 1, 17]
+    script, stores = stores_that_lose_keys(40, writers, has_gossip, lost)
+    if not is_sorted:
+        stores = [Random(number).sample(store, len(store)) for number, store in enumerate(stores)]
+    differences = marked(printed(stores), script=script, check=check).differences
+    assert [wrong.got.split() for wrong in differences] == stores[5:]
+    assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+def test_lost_keys_cost_little_more_than_none(check: str) -> None:
+    def count_calls(lost: list[int]) -> int:
+        script, stores = stores_that_lose_keys(200, 5, False, lost)
+        test = case(script, check=check)
+        with cProfile.Profile() as profile:
+            mark(test, RunResult(printed(stores), b"", "ended"))
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert count_calls([90, 30, 170, 10, 17]) < 4 * count_calls([-1] * 5) < 4 * 500 * 1200
+
+
+THREE = "joinServer 0, joinServer 1, joinServer 2, joinClient 5 0, joinClient 6 1, joinClient 7 2, "
+CONFLICT = THREE + "put 5 x a, put 6 x b, put 7 x c, stabilize, "
+
+
+@pytest.mark.parametrize(
+    ("script", "values", "blamed"),
+    [
+        (THREE + "put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", [0]),
+        (THREE + "put 5 x a, put 5 x b, stabilize, get 6 x, get 7 x, get 5 x", "a a b", [0, 1]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "b c c", [0]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "c b c", [1]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b c", [0, 1, 2]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x, stabilize, get 5 x", "b c c c", [0]),
+        (CONFLICT + "get 5 x, stabilize, get 6 x, get 7 x", "b c c", [0, 1, 2]),
+        (CONFLICT + "get 5 x, get 6 x, stabilize, get 7 x", "b b c", [2]),
+        (THREE + "put 5 x a, put 6 x b, get 5 x, get 6 x", "b a", [0, 1]),
+        (THREE + "put 5 x a, put 5 x b, get 6 x, get 6 x", "b a", [1]),
+    ],
+)
+def test_no_answer_is_blamed_for_another(script: str, values: str, blamed: list[int]) -> None:
+    test = case(script.replace(", ", "\n").encode(), check="guarantees")
+    result = mark(test, RunResult("".join(f"x:{value}\n" for value in values.split()).encode(), b"", "ended"))
+    assert wrong_lines(result) == [test.questions[number].line for number in blamed]

@@ -35,6 +35,13 @@ def test_store_that_is_cut_off_violates_nothing() -> None:
         assert hang.unanswered == 5
 
 
+def test_hang_after_the_last_answer_leaves_no_store_unanswered() -> None:
+    """Only the second store can have printed the line, if the third is complete."""
+    script = b"joinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\nput 5 x a"
+    test = case(script + b"\nprintStore 1\nprintStore 2\nprintStore 1", check="guarantees")
+    assert check_run(test, RunResult(b"x:a\n", b"", "time")).answers_correct
+
+
 def test_wrong_answer_before_a_hang_is_reported() -> None:
     violations = check_run(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).violations
     assert [violation.kind for violation in violations] == [Kind.HANG, Kind.READ_YOUR_WRITES]

@@ -1,0 +1,93 @@
+"""Deciding which of several answers that contradict each other are marked wrong.
+
+The checker believes each answer that fits the earlier ones, so it blames whichever answer comes later. That is right
+for a client or server that goes back on its own answer. Between different ones, the order proves nothing.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Container, Iterator, Mapping
+from typing import NamedTuple
+
+from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import ERR_KEY, Access, RunViolation, disagreement
+from tools.grading.judging.shared_checkers import Answer, Checkpoint
+from tools.grading.judging.spread import Agreement
+
+Violations = dict[tuple[int, bytes], RunViolation]
+"""By script line and key."""
+
+
+class _Checked(NamedTuple):
+    """One key of an answer."""
+
+    read: Access
+    violation: RunViolation | None
+    agreement: Agreement | None
+    """The servers that had to give the same answer."""
+
+
+def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -> list[RunViolation]:
+    """Revise the violations that a checker *found* in these answers, so that none is blamed for another's fault."""
+    groups: dict[tuple[Agreement, bytes], list[Access]] = {}
+    for read, _, agreement in _check_keys(case, answers, {key for _, key in found}, ()):
+        if agreement:
+            groups.setdefault((agreement, read.key), []).append(read)
+    disputes = {subject: reads for subject, reads in groups.items() if len({read.value for read in reads}) > 1}
+    keys = {key for _, key in disputes}
+    checked = _check_keys(case, answers, keys, {read for reads in disputes.values() for read in reads})
+    revised = {(line, key): violation for (line, key), violation in found.items() if key not in keys}
+    revised |= {(read.line, read.key): violation for read, violation, _ in checked if violation}
+    shared = dict(_share_blame(case, answers, revised))
+    for (agreement, key), reads in disputes.items():
+        for read, other in _outvoted([read for read in reads if (read.line, key) not in revised]):
+            (revised if other.line < read.line else shared)[read.line, key] = disagreement(agreement, read, other)
+    # The violations that a prefix of the script shows come first.
+    return [violation for part in (revised, shared) for _, violation in sorted(part.items())]
+
+
+def _check_keys(
+    case: Case, answers: Mapping[int, Answer], keys: Collection[bytes], doubtful: Container[Access]
+) -> Iterator[_Checked]:
+    """Check what the answers say about some keys, and learn nothing from the *doubtful* ones."""
+    checkpoint = Checkpoint(case)
+    for line in sorted(answers) if keys else ():
+        command, checker = case.commands[line], checkpoint.advance(case, {}, line)
+        shown = [key for key in ([command.key] if command.key else keys) if key in keys]
+        reads = [
+            Access(line, command.known_name, command.ids[0], key, answers[line].get(key, ERR_KEY)) for key in shown
+        ]
+        yield from [_Checked(read, checker.check_read(read), checker.agreement_on(read)) for read in reads]
+        checker.apply_reads(command, [read for read in reads if read not in doubtful])
+        checkpoint.next_line = line + 1
+
+
+def _outvoted(reads: list[Access]) -> Iterator[tuple[Access, Access]]:
+    """Yield the reads that differ from the most common value, or all if none is. Pair each with one that differs."""
+    votes = Counter(read.value for read in reads).most_common(2)
+    if len(votes) < 2:
+        return
+    first, second = (next(read for read in reads if read.value == value) for value, _ in votes)
+    for read in reads:
+        if read.value != first.value:
+            yield read, first
+        elif votes[0][1] == votes[1][1]:
+            yield read, second
+
+
+def _share_blame(
+    case: Case, answers: Mapping[int, Answer], violations: Violations
+) -> Iterator[tuple[tuple[int, bytes], RunViolation]]:
+    """Also blame the answers that ordered two writes the other way, unless they are the majority."""
+    rivals: dict[tuple[int, bytes], list[RunViolation]] = {}
+    for (line, key), violation in violations.items():
+        if violation.contradicts in answers and case.commands[violation.contradicts].ids != case.commands[line].ids:
+            rivals.setdefault((violation.contradicts, key), []).append(violation)
+    for (first, key), later in rivals.items():
+        value = answers[first].get(key)
+        lines = [line for line, answer in answers.items() if line >= first and answer.get(key) == value]
+        lines = [line for line in lines if (line, key) not in violations]
+        for line in lines if len(lines) <= len(later) else ():
+            message = f"This answer and that to line {later[0].line} can't both be correct. {later[0].message}"
+            yield (line, key), RunViolation(later[0].kind, line, message, later[0].line)
