@@ -1,8 +1,8 @@
 """The HTML feedback page for a student.
 
-The page shows the marks and, for each failed test, the wrong answers with explanations, a diagram of a correct run with
-the student's answers marked, and the program's raw output. It is one file without JavaScript, so it can be mailed, read
-on a phone, or printed. Of hidden tests, it shows only the subtotal.
+The page shows the marks and, for each failed test, the wrong answers with explanations, a diagram with the student's
+answers, and the program's raw output. It is one file without JavaScript, so it can be mailed, read on a phone, or
+printed. Of hidden tests, it shows only the subtotal. It has no advice for the teacher.
 """
 
 from __future__ import annotations
@@ -10,15 +10,16 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from html import escape
 from pathlib import Path
 
 from formats.omissions import abridged_text, excerpts, more
 from formats.text import from_text
 from tools.grading.intake.roster import normalise
-from tools.grading.judging.case import Case
-from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.judging.case import ERRORS, Case
+from tools.grading.judging.marking import MAX_KEPT_ANSWERS, NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, made_unique, printable, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
@@ -29,7 +30,7 @@ from tools.report.timeline import RunTimeline
 _MAX_DIFFERENCES = 20
 """Per test."""
 
-_MAX_DIAGRAM_LINES = 60
+_MAX_DIAGRAM_LINES = MAX_KEPT_ANSWERS
 """The diagram of a longer script would be unreadable."""
 
 _MAX_LINE_LENGTH = 500
@@ -162,7 +163,7 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
     for test in shown:
         if not test.passed and test.number not in repeated:
             yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
-            yield from _test(test.case, test.shown, timeline_of)
+            yield from _test(test.case, test.shown.for_student(), timeline_of)
 
 
 def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
@@ -177,11 +178,12 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     if wrong and len(case.script) > _MAX_DIAGRAM_LINES:
         reason = f"the script has {len(case.script):,} commands, and the limit is {_MAX_DIAGRAM_LINES}"
         yield f"<p>There is no diagram of the run: {reason}.</p>"
-    elif wrong and (timeline := timeline_of(case)) is not None and (answers := _labels(timeline, wrong)):
+    elif wrong and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
         yield "<h3>The run</h3>"
-        yield "<p>The diagram shows one correct run of the script. ✗ marks your program's wrong answers.</p>"
+        yield "<p>The diagram shows your program's answers, and ✗ marks the wrong ones."
+        yield "The messages and writes are those of one correct run; yours may differ.</p>"
         yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
-        yield draw(timeline, instead=answers)
+        yield draw(_with_answers(timeline, dict(mark.answers)), instead=labels)
         yield "</figure>"
     yield "<h3>The script</h3>"
     lines = zip(case.numbers, case.script, strict=True)
@@ -236,13 +238,35 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
             return {}
         operation = timeline.events[line.event].operation
         if operation is None:
-            labels[line.event] = f"✗ {difference.text}"
+            labels[line.event] = f"✗ {_store_label(difference.text, difference.got)}"
             continue
         done = timeline.operations[operation]
         got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
         instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
         labels[line.event if done.event is None else done.event] = f"✗ {printable(got)}{instead}"
     return labels
+
+
+def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimeline:
+    """Return a copy that has these answers, by script line, in place of Daadkvs's answers and their reasons."""
+    events, operations = [*timeline.events], [*timeline.operations]
+    for line in timeline.lines:
+        if line.command and line.command.name == "printStore" and line.line in answers:
+            events[line.event] = replace(events[line.event], text=_store_label(line.text, answers[line.line]))
+    for number, done in enumerate(timeline.operations):
+        if done.is_write or done.event is None:
+            continue
+        got = answers.get(done.line, "").removeprefix(f"{done.key}:")
+        operations[number] = replace(done, outcome=got if from_text(got) in ERRORS else "value", why=[])
+        events[done.event] = replace(events[done.event], text=f"get {done.key}{got and ' → '}{printable(got)}")
+        for asked in done.asked:  # What the student's servers answered is unknown.
+            events[asked.event] = replace(events[asked.event], kind="called")
+    return replace(timeline, events=events, operations=operations)
+
+
+def _store_label(command: str, answer: str) -> str:
+    entries = ", ".join(answer.split("\n"))
+    return printable(command if answer == NOTHING else f"{command}: {entries}")
 
 
 def _text(text: str, limit: int = _MAX_LINE_LENGTH) -> str:

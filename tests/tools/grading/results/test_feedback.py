@@ -57,6 +57,24 @@ def test_answers_reasons_and_diagram(tmp_path: Path) -> None:
     assert "✗ printStore 0" in text
 
 
+def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
+    script = "#: check = 'guarantees'\njoinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
+    script += "put 5 x mine\nput 6 x theirs\nstabilize\nget 5 x\nget 6 x\nprintStore 0\nget 5 y\n"
+    path = page(tmp_path / "tests", "x:mine\nx:mine\nx:mine\ny:ERR_DEP\n", script)
+    (svg,) = ElementTree.fromstring(path.read_bytes()).iter("{http://www.w3.org/2000/svg}svg")
+    labels = [label.text for label in svg.iter("{http://www.w3.org/2000/svg}text")]
+    assert labels.count("get x → mine") == 2 and "printStore 0: x:mine" in labels and "✗ ERR_DEP" in labels
+    assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
+
+
+def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"test.txt": SCRIPT})
+    ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho starting up; echo a:ERR_DEP; echo a:new\n"})
+    assert "pattern = " in grade(tests, "--submissions", ann, "--feedback", tmp_path / "pages").stdout
+    text = text_of(tmp_path / "pages" / "ann.html")
+    assert "not an answer: 'starting up'" in text and "pattern" not in text
+
+
 def test_omitted_keys_are_restored(tmp_path: Path) -> None:
     hand_in(tmp_path / "tests", {"tests.toml": "[submissions.ann]\npattern = '^(?P<value>.*)$'\n"})
     text = text_of(page(tmp_path / "tests", "old\nnew\n"))
