@@ -7,21 +7,17 @@ printed. Of hidden tests, it shows only the subtotal. It has no advice for the t
 
 from __future__ import annotations
 
-import os
-import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from html import escape
-from pathlib import Path
 
 from formats.omissions import abridged_text, excerpts, more
 from formats.text import from_text
-from tools.grading.intake.roster import normalise
 from tools.grading.judging.case import ERRORS, Case
 from tools.grading.judging.marking import MAX_KEPT_ANSWERS, NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
-from tools.grading.results.reporters import hidden_subtotal, made_unique, printable, repeated_errors, summary
+from tools.grading.results.reporters import hidden_subtotal, printable, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.svg import draw
@@ -35,9 +31,6 @@ _MAX_DIAGRAM_LINES = MAX_KEPT_ANSWERS
 
 _MAX_LINE_LENGTH = 500
 """In characters. The program's output and its unmatched lines come shortened, and are shown as they are."""
-
-_TITLE = re.compile(rb"<title>.*: [\d.e+-]+ of [\d.e+-]+ points</title>\n<style>")
-"""Identifies the pages of all releases."""
 
 _STYLE = """
 :root { color-scheme: light }
@@ -59,56 +52,6 @@ figure { margin: 1rem 0; overflow-x: auto }
   svg { max-width: 100%; height: auto }
 }
 """
-
-
-def page_paths(folder: Path, titles: Iterable[str]) -> Iterator[Path]:
-    """Yield a different path for the page of each title."""
-    names = (title.replace("/", "-") for title in titles)
-    for name in made_unique(names, key=normalise):  # The pages may be copied to a file system that ignores letter case.
-        yield folder / f"{name}.html"
-
-
-def is_feedback_page(path: Path) -> bool:
-    """Check whether a file was written by `write_pages`."""
-    if not os.path.isfile(path):
-        return False
-    try:
-        with path.open("rb") as file:
-            return _TITLE.search(file.read(4096)) is not None
-    except OSError:
-        return False
-
-
-def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> list[str]:
-    """Write one page per submission into an existing folder, and report *progress*. Return the pages' errors."""
-    timelines: dict[str, RunTimeline | None] = {}
-
-    def timeline(case: Case) -> RunTimeline | None:
-        if case.name not in timelines:
-            timelines[case.name] = reference_timeline(case)
-        return timelines[case.name]
-
-    paths = page_paths(folder, (result.title for result in results))
-    errors = []
-    for number, (result, path) in enumerate(zip(results, paths, strict=True), 1):
-        progress(f"writing page {number} of {len(results)}")
-        title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
-        with concerning(result.title):
-            page = _document(title, _submission(result, timeline)).encode()
-        try:
-            with open(path, "wb", opener=_open_without_waiting) as file:
-                file.write(page)
-        except (OSError, ValueError) as error:  # ValueError is for a name with a character that no file name can have.
-            errors.append(f"{path}: {getattr(error, 'strerror', None) or error}")
-    progress("")
-    return errors
-
-
-def _open_without_waiting(path: str, flags: int) -> int:
-    """Open a file, but fail on a FIFO that nobody reads."""
-    fd = os.open(path, flags | os.O_NONBLOCK, 0o666)
-    os.set_blocking(fd, True)
-    return fd
 
 
 def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
