@@ -189,6 +189,8 @@ class _Alignment(NamedTuple):
     """The number of lines consumed, including extra lines after the last answer."""
     cost: int
     states: _States
+    total: int = 0
+    """The number of expected lines. Of two alignments that lose as many, the one with more has the better mark."""
 
 
 class _Possible(NamedTuple):
@@ -252,21 +254,33 @@ class _Aligner:
 
     def _follow(self, guess: Iterator[int]) -> _Alignment:
         """Let each answer end where *guess* says. Where it can't, take the end that promises the lowest cost."""
-        spans, read, total, states = self._start
+        spans, read, spent, states, total = self._start
         for number in range(len(self._questions)):
             wanted = next(guess, None)
-            *_, end, cost, states = min(
-                (end != wanted, cost + self._least_loss(number + 1, end) * self._line_cost, -end, end, cost, after)
-                for end, cost, after in self._answers(number, read, states, math.inf)
+            *_, end, cost, states, lines = min(
+                (
+                    end != wanted,
+                    cost + self._least_loss(number + 1, end) * self._line_cost,
+                    -end,
+                    end,
+                    cost,
+                    after,
+                    size,
+                )
+                for end, cost, after, size in self._answers(number, read, states, math.inf)
             )
-            spans, read, total = (spans, (read, end)), end, total + cost
-        return _Alignment(spans, read, total + (len(self._printed) - read) * self._line_cost, states)
+            spans, read, spent, total = (spans, (read, end)), end, spent + cost, total + lines
+        return _Alignment(spans, read, spent + (len(self._printed) - read) * self._line_cost, states, total)
 
     def _search(self, limit: int, best: _Alignment) -> tuple[_Alignment, float]:
         """Search with a beam of width *limit*, for an alignment that is at least as good as the *best* so far.
 
         Return the best alignment and the lowest cost that didn't fit in the beam.
         """
+
+        def badness(alignment: _Alignment) -> tuple[int, int]:
+            return alignment.cost, -alignment.total if best.cost else 0  # A flawless output has full marks anyway.
+
         dropped = math.inf
         beam = [self._ranked(0, self._start)]
         for number in range(len(self._questions)):
@@ -281,20 +295,18 @@ class _Aligner:
                 spare = (best.cost - alignment.cost) / self._line_cost
                 if skipped.read <= len(self._printed) and 1 + self._least_loss(number, skipped.read) <= spare:
                     heappush(beam, self._ranked(number, skipped))
-                for end, cost, states in self._answers(number, alignment.read, alignment.states, spare):
+                for end, cost, states, lines in self._answers(number, alignment.read, alignment.states, spare):
                     if alignment.cost + cost + self._least_loss(number + 1, end) * self._line_cost > best.cost:
                         continue
-                    if (end, states) not in found or alignment.cost + cost < found[end, states].cost:
-                        found[end, states] = _Alignment(
-                            (alignment.spans, (alignment.read, end)), end, alignment.cost + cost, states
-                        )
+                    spans = alignment.spans, (alignment.read, end)
+                    longer = _Alignment(spans, end, alignment.cost + cost, states, alignment.total + lines)
+                    if (end, states) not in found or badness(longer) < badness(found[end, states]):
+                        found[end, states] = longer
             dropped = min([dropped, *(loss for loss, *_ in beam[:1])])
             beam = [self._ranked(number + 1, alignment) for alignment in found.values()]
             heapify(beam)
-        if not beam or beam[0][0] > best.cost:
-            return best, dropped
-        cost, *_, alignment = beam[0]
-        return alignment._replace(cost=cost), dropped
+        complete = [alignment._replace(cost=cost) for cost, *_, alignment in sorted(beam)]
+        return min([*complete, best], key=badness), dropped
 
     def _least_loss(self, number: int, read: int) -> int:
         """Return a lower bound on the lines lost from this question and line on."""
@@ -309,15 +321,17 @@ class _Aligner:
         )  # lines that will be missing or extra
         return alignment.cost + gap * self._line_cost, left, next(self._number), alignment
 
-    def _answers(self, number: int, start: int, states: _States, spare: float) -> Iterator[tuple[int, int, _States]]:
-        """Yield the end, cost and next states of each possible answer that begins at *start*.
+    def _answers(
+        self, number: int, start: int, states: _States, spare: float
+    ) -> Iterator[tuple[int, int, _States, int]]:
+        """Yield the end, cost, next states and expected lines of each possible answer that begins at *start*.
 
         Stop when longer answers, with those that follow them, must lose more than *spare* lines.
         """
         question, (correct, needed, if_empty) = self._questions[number], self._correct(number, states)
         reached = self._finished or start < len(self._printed)
         missing = needed or int(not reached)
-        yield start, missing * self._line_cost + bool(missing), if_empty
+        yield start, missing * self._line_cost + bool(missing), if_empty, max(1, needed)
         after = if_empty
         spare -= max(0, self._min_lines[number] - (len(self._printed) - start))  # lines that are bound to be missing
         indexes = {key: index for index, key in enumerate(correct)}
@@ -346,7 +360,7 @@ class _Aligner:
             if size - found + unsorted + self._wrong_lines[start + size] > spare:
                 break
             cost = lines_lost(len(shown) + needed, size, found, unsorted)
-            yield start + size, cost * self._line_cost + bool(cost) + size - found, after
+            yield start + size, cost * self._line_cost + bool(cost) + size - found, after, max(1, len(shown) + needed)
 
     def _correct(self, number: int, states: _States) -> _Possible:
         """Return the correct answers to a question in these states."""
