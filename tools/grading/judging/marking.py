@@ -166,10 +166,6 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     free = case.settings.order == "free"
     finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
     scored = _align(case, output, finished)
-    ends_early = _ends_early(case, output, scored)
-    if finished and has_crashed(run, ends_early):
-        finished = False
-        scored = _align(case, output, finished)
     matched, nearest, gained, total = scored
     interrupted = _interrupted_answer(case, run, matched)
     differences: list[Difference] = []
@@ -186,7 +182,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
             shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
             omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
             differences.append(Difference(question.line, to_text(question.text), *shown, *omitted))
-    notes = describe_ending(run, answers_missing=ends_early)
+    notes = describe_ending(run, answers_missing=_ends_early(case, output, scored))
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
@@ -327,7 +323,7 @@ def _score(got: Sequence[bytes] | None, correct: AnswerLines, free: bool) -> int
 
 
 def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool) -> Iterator[str]:
-    """Explain why an answer is wrong. *finished* means that the program did not crash."""
+    """Explain why an answer is wrong. *finished* means that the program exited by itself."""
     if got is None and not correct:
         yield "The store is empty here, but no later output shows that the program got this far."
     elif got and sorted(got) == sorted(correct.values()):

@@ -15,7 +15,7 @@ it costs no more than any alignment that was dropped. Otherwise the search is re
 The search starts from the alignment that a person would see, and drops every alignment that is bound
 to cost more than the best one so far.
 
-An empty store prints nothing. If a program crashed or was killed, it gets credit for an empty store only if it printed
+An empty store prints nothing. If a signal or a limit ended a program, it gets credit for an empty store only if it printed
 something later, since nothing else shows that it got that far. A program that should print something, and prints
 nothing at all, gets no credit.
 
@@ -62,7 +62,7 @@ def match(
     finished: bool = True,
     guess: Iterable[int] = (),
 ) -> Matched:
-    """Assign lines to questions. With *free*, a store may be in any order. *finished* means that it didn't crash.
+    """Assign lines to questions. With *free*, a store may be in any order. *finished* means that the program exited.
 
     *guess* is where the answers probably end. The better it is, the less is searched.
     """

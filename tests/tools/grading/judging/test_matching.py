@@ -203,7 +203,7 @@ def test_empty_store_after_a_crash() -> None:
     assert (marked(b"a:x\n", "time", script).gained, crashed(b"a:x\n", script, -9).gained) == (2, 2)
     assert crashed(b"a:x\n", script).gained == 3
     longer = script.replace(b"get 5 a", b"get 5 a\nget 5 a")
-    assert [crashed(b"a:x\n", longer, status, b"").gained for status in (0, 1)] == [3, 2]
+    assert [crashed(b"a:x\n", longer, status, b"").gained for status in (0, 1, -9)] == [3, 3, 2]
     result = crashed(b"", script)
     assert (result.gained, wrong_lines(result)) == (0, [3, 5, 8])
 
@@ -295,3 +295,10 @@ def test_long_correct_output() -> None:
     script += [b"put 5 k v%d\nget 5 k" % number for number in range(700)]
     output = b"".join(b"k:v%d\n" % number for number in range(700)) + b"k:v699\n"
     assert marked(output, script=b"\n".join([*script, b"printStore 0"])) == Mark(True, 726, 726)
+
+
+def test_tie_goes_to_the_better_mark() -> None:
+    """One line is lost either way, but an empty store counts as a line of its own."""
+    script = b"joinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\nput 5 a x\nput 5 b y\nprintStore 1\nprintStore 2\nget 5 c"
+    result = marked(b"a:x\nb:y\nc:x\n", script=script)
+    assert (result.gained, result.total) == (3, 4)
