@@ -12,12 +12,12 @@ cost in lost lines, and the states of the keys' automata (see `Allowed`). Only t
 lines that are bound to be missing or extra later are charged at once. Costs never decrease, so the result is optimal if
 it costs no more than any alignment that was dropped. Otherwise the search is repeated with a wider beam.
 
-The search starts from the alignment that a person would see, and drops every alignment that is bound
-to cost more than the best one so far.
+The search starts from the alignment that a person would see, and drops every alignment that is bound to cost more than
+the best one so far.
 
-An empty store prints nothing. If a signal or a limit ended a program, it gets credit for an empty store only if it printed
-something later, since nothing else shows that it got that far. A program that should print something, and prints
-nothing at all, gets no credit.
+An empty store prints nothing. If a signal or a limit ended a program, it gets credit for an empty store only if it
+printed something later, since nothing else shows that it got that far. A program that should print something, and
+prints nothing at all, gets no credit.
 
 The test's pattern may allow answers without keys. A bare value then answers any get, and in a store it belongs to the
 next key that may have it.

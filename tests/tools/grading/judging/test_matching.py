@@ -299,6 +299,7 @@ def test_long_correct_output() -> None:
 
 def test_tie_goes_to_the_better_mark() -> None:
     """One line is lost either way, but an empty store counts as a line of its own."""
-    script = b"joinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\nput 5 a x\nput 5 b y\nprintStore 1\nprintStore 2\nget 5 c"
-    result = marked(b"a:x\nb:y\nc:x\n", script=script)
-    assert (result.gained, result.total) == (3, 4)
+    script = b"joinServer 0, joinServer 1, joinServer 2, joinClient 5 2, joinClient 6 1, printStore 0, put 5 a x, "
+    script += b"put 6 b y, printStore 0, printStore 0, printStore 1, printStore 2"
+    result = marked(b"a:x\nb:y\nb:y\n", script=script.replace(b", ", b"\n"), order="free")
+    assert (result.gained, result.total) == (6, 7)
