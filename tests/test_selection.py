@@ -12,10 +12,9 @@ from pathlib import Path
 
 import pytest
 from support.sources import copy_sources, copy_test_support
-from support.stray_files import add_hidden_files, add_saved_outputs
+from support.stray_files import add_backups, add_hidden_files
 
 from tools.dev.driver import ROOT
-from tools.grading.judging.suite import SUFFIXES
 
 pytestmark = pytest.mark.long
 
@@ -77,18 +76,18 @@ def test_no_pair_is_skipped(commands: Path) -> None:
     files = {f"{name}.txt": SCRIPT for name in wrong} | {f"{name}.out": WRONG for name in wrong}
     files |= {"mine/test_bytes.txt": f"# caf\xe9\n{SCRIPT}", "mine/test_bytes.out": RIGHT, "mine/README.md": ""}
     files |= {"mine/b.txt": SCRIPT}
-    misnamed = {f"a{number}": suffix for number, suffix in enumerate(SUFFIXES) if suffix != ".txt"}
+    misnamed = {f"a{number}": suffix for number, suffix in enumerate((".in", "", ".cmd", ".txt.rtf"))}
     for name, suffix in misnamed.items():
         files |= {name + suffix: SCRIPT, f"{name}.out": RIGHT}
     files |= {"c.TXT": SCRIPT, "c.out": WRONG, "d.TXT": SCRIPT, "d.OUT": WRONG}  # wrong even if the disk ignores case
-    files |= {"E.IN": SCRIPT, "e.out": RIGHT}
+    files |= {"E.IN": SCRIPT, "e.out": RIGHT, "in/f.in": SCRIPT, "out/f.out": RIGHT}
     failed, passed, printed = run_pairs(commands, files)
-    assert failed == {"wrong", *wrong, *misnamed, "mine/b", "c", "d", "e"}, printed
+    assert failed == {"wrong", *wrong, *misnamed, "mine/b", "c", "d", "e", "out/f"}, printed
     assert passed == {"right", "mine/test_bytes"}, printed
     assert "commands/e.txt is missing" in printed and "commands/mine/b.out is missing" in printed
 
 
-@pytest.mark.parametrize("add", [add_hidden_files, add_saved_outputs])
+@pytest.mark.parametrize("add", [add_hidden_files, add_backups])
 def test_stray_files_are_not_tests(commands: Path, add: Callable[[Path, str], None]) -> None:
     add(commands, "right")
     failed, passed, printed = run_pairs(commands, {})

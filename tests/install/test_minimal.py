@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from support.interpreters import small_environment
 from support.sources import HIDDEN_OR_COMPILED, copy_sources
-from support.stray_files import add_hidden_files, add_saved_outputs
+from support.stray_files import add_backups, add_hidden_files
 from support.terminal import Terminal
 
 from rpc.process_table import descendants
@@ -99,7 +99,7 @@ def test_quick_suite(tmp_path: Path) -> None:
             shutil.copy2(file, copy)
     for folder in ("commands", "schedules", "transcripts"):
         add_hidden_files(copy / "tests" / folder, "mine")
-    add_saved_outputs(copy / "tests" / "commands", "lines-that-end-in-crlf")
+    add_backups(copy / "tests" / "commands", "lines-that-end-in-crlf")
     done = subprocess.run([python, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True)
     assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}

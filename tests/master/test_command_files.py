@@ -72,8 +72,7 @@ def test_exactly_the_nine_commands_are_used() -> None:
 def test_grade_gives_full_marks(tmp_path: Path) -> None:
     command = [sys.executable, "scripts/grade.py", copy_command_files(tmp_path), "--master", ROOT / "master.py"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)
-    # Some files test unusual spellings.
-    unexpected = [line for line in done.stderr.splitlines() if " is sent as written, " not in line]
+    unexpected = done.stderr.splitlines()
     if any(str(tmp_path) in line for line in unexpected):
         fail_rule(GRADER_RULE, "\n".join(unexpected), tmp_path)
     assert (done.returncode, unexpected) == (0, [])

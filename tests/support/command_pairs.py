@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 from typing import NoReturn
 
@@ -14,9 +14,6 @@ from tools.dev.driver import ROOT, run
 
 COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if path.with_suffix(".out").is_file())
 """The scripts of the pairs. One without its output fails its own test, and no other."""
-
-SCRIPT_SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
-"""The same as the grader's. Importing those would make every test depend on the grader."""
 
 GRADER_RULE = "get no warning or error from the grader"
 
@@ -37,23 +34,12 @@ def fail_rule(rule: str, problems: str, copy: Path = ROOT / "tests/commands") ->
 
 
 def needs_test(path: Path) -> bool:
-    """Return whether a file is a script, or the expected output of a misnamed one. Any other .out is a saved output."""
+    """Return whether a file is a script, or an expected output without one, which must not be skipped in silence."""
     if path.name.startswith("."):
         return False
     if path.suffix.lower() != ".out":
         return path.suffix == ".txt"
-    scripts = scripts_by_stem(path.parent).get(path.stem.lower(), [])
-    return bool(scripts) and f"{path.stem}.txt" not in scripts  # not is_file(), because a Mac's disk ignores case
-
-
-@cache
-def scripts_by_stem(folder: Path) -> dict[str, list[str]]:
-    """Return the names of the files that may be scripts, by their stems in lower case."""
-    scripts: dict[str, list[str]] = {}
-    for path in folder.iterdir():
-        if path.suffix.lower() in SCRIPT_SUFFIXES and path.is_file():
-            scripts.setdefault(path.stem.lower(), []).append(path.name)
-    return scripts
+    return f"{path.stem}.txt" not in os.listdir(path.parent)  # not is_file(), because a Mac's disk ignores case
 
 
 class CommandPair(pytest.File):
@@ -63,9 +49,10 @@ class CommandPair(pytest.File):
 
 def check_output(request: pytest.FixtureRequest) -> None:
     script, expected = request.path.with_suffix(".txt"), request.path.with_suffix(".out")
-    for path, content in ((script, "script"), (expected, "expected output")):
-        if not path.is_file():
-            pytest.fail(f"{path} is missing; it holds the {content}", pytrace=False)
+    if not script.is_file():
+        pytest.fail(f"no test uses {request.path}, because {script} is missing", pytrace=False)
+    if not expected.is_file():
+        pytest.fail(f"{expected} is missing; it holds the expected output", pytrace=False)
     result = run(script.read_bytes())
     assert result.stdout.splitlines(keepends=True) == expected.read_bytes().splitlines(keepends=True)
     assert (result.stderr, result.status) == ("", 0)

@@ -1,4 +1,4 @@
-"""Files that editors, archives and harnesses leave among scripts, none of which may fail a test."""
+"""Files that editors and archives leave among scripts, none of which may fail a test."""
 
 from __future__ import annotations
 
@@ -16,9 +16,8 @@ def add_hidden_files(folder: Path, name: str) -> None:
         path.write_bytes(APPLE_DOUBLE)
 
 
-def add_saved_outputs(folder: Path, name: str) -> None:
-    """Add what harnesses save of a run of NAME.txt."""
-    (folder / "results").mkdir(exist_ok=True)
-    files = [f"{name}.actual.out", f"{name}.txt.out", f"results/{name}.out", f"results/{name}.err"]
-    for file in (*files, "results.out", "nohup.out"):
-        (folder / file).write_text("k:saved\n")
+def add_backups(folder: Path, name: str) -> None:
+    """Add the backups that editors make of NAME.txt and NAME.out."""
+    for file in (f"{name}.txt", f"{name}.out"):
+        for backup in (f"{file}~", f"#{file}#", f"{file}.bak", f"{file}.orig", f".{file}.swp"):
+            (folder / backup).write_text("k:old\n")
