@@ -49,8 +49,13 @@ def begin(run_directory: str, is_local: bool) -> None:
 def end() -> bool:
     """Make all timeouts count again, for the shutdown. Return whether any process has reported a bug."""
     global _run_directory
-    directory, _run_directory = _run_directory, None
-    return directory is not None and os.path.exists(f"{directory}/bug")
+    found, _run_directory = has_bug(), None
+    return found
+
+
+def has_bug() -> bool:
+    """Return whether any local process of the run has reported a bug."""
+    return _run_directory is not None and os.path.exists(f"{_run_directory}/bug")
 
 
 def install_hooks() -> None:

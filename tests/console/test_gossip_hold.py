@@ -252,4 +252,6 @@ def test_pause_and_resume_are_not_lines() -> None:
         ("gossip", None, False),
         ("error", 2, None),
     ]
-    assert run("pauseGossip\n").errors == ["error: line 1: unknown command: pauseGossip"]
+    assert run("pauseGossip\n").errors == [
+        "error: line 1: unknown command: pauseGossip; it works only at the interactive prompt"
+    ]

@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import sys
 from pathlib import Path
 
 import pytest
 from support.errors import not_running
 from support.leftovers import remove_run_folders
+from support.sync_journal import MASTER
 
 from tools.dev.driver import MasterProcess, run, send_signal, states, wait_until
 
@@ -43,6 +45,31 @@ def test_failed_joins_leave_no_process() -> None:
         }  # fmt: skip
         again = master.do("joinServer 7\nput 6 k v\nstabilize\nprintStore 7\njoinClient 3 7\nget 3 k")
         assert again == (b"k:v\nk:v\n", [])
+
+
+ONE_TRY = """
+import server
+def recover(self, recover=server.Server.recover):
+    try:
+        open({mark!r} + str(self._options.server), "x").close()
+        self.fail("can't start a thread")
+    except FileExistsError:
+        recover(self)
+server.Server.recover = recover
+sys.exit(master.main())
+"""
+"""The first start of a server without a mark fails, as if other processes had used up a limit."""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["early", "one by one"])
+def test_failed_early_start_is_repeated_alone(tmp_path: Path, options: tuple[str, ...]) -> None:
+    (tmp_path / "mark1").touch()
+    program = MASTER + ONE_TRY.format(mark=str(tmp_path / "mark"))
+    with MasterProcess(*options, begin=(sys.executable, "-c", program)) as master:
+        errors = master.do("joinServer 0\njoinServer 1\njoinClient 5 1\nput 5 k v\nget 5 k").errors
+        assert len(errors) == len(options), errors
+        assert ("server 0" in master.pids()) == (not options)
 
 
 @pytest.mark.long
