@@ -23,7 +23,7 @@ _MISSING_SOFTWARE = re.compile(
 def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
     """Say why the lost points may not be the author's fault, so that there is no mark, or return ""."""
     failed = [test for test in tests if test.share < 1]
-    has_no_answer_right = len(failed) > 0 and not any(test.share for test in tests if test.case.questions)
+    has_no_answer_right = bool(failed) and not any(map(_has_right_answer, tests))
     silent = [mark for test in failed for mark in test.marks if _lacks_answers(mark)]
     causes = [note for mark in silent for note in mark.notes if _MISSING_SOFTWARE.search(note)]
     causes += [mark.environment_cause for mark in silent if mark.environment_cause and has_no_answer_right]
@@ -34,6 +34,11 @@ def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
     if has_no_answer_right and submission.guess:
         return f"no test passed, so check that the intended program ran. {submission.guess}"
     return ""
+
+
+def _has_right_answer(test: CaseResult) -> bool:
+    """Check for points that a program has earned by printing something. An empty store is right without that."""
+    return test.share > 0 and len(test.shown.differences) < len(test.case.awaited)
 
 
 def _lacks_answers(mark: Mark) -> bool:

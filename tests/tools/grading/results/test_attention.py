@@ -91,6 +91,12 @@ def test_setup_withholds_the_mark(run: RunResult, is_doubtful: bool, settings: d
     assert bool(doubt(Submission("ann"), [assess(run, **settings)[0]])) == is_doubtful
 
 
+def test_empty_store_does_not_confirm_a_guess() -> None:
+    case = cases.case(b"joinServer 0\nprintStore 0\njoinClient 5 0\nget 5 a")
+    result = CaseResult(case, 1, (mark(case, RunResult(b"a chart\n", b"", "ended")),), 0)
+    assert result.score > 0 and doubt(Submission("ann", guess="plot.py was used."), [result])
+
+
 @pytest.mark.parametrize("starved", [False, True])
 def test_failure_on_a_busy_machine(starved: bool) -> None:
     for ending in ("time", "ended"):
