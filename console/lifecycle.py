@@ -108,6 +108,8 @@ def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dic
             script_runner = ScriptRunner(runner, runner.arguments, own_outputs)
             for name in runner.arguments.scripts or ["-"]:
                 script_runner.run(name)
+        if runner.history is not None:
+            runner.history.end_input()
     except signals.Stop as stop:
         return 128 + stop.signum
     except streams.OutputClosedError as error:

@@ -56,6 +56,8 @@ class History:
         self._warn = warn
         self._start = time.monotonic_ns()
         self._index = 0
+        self._has_answers = False  # whether a put or get has succeeded
+        self._first_malformed = ""
         self.in_flight = 0
         """The number of operations that have been invoked but not completed."""
         self._lines = [json.dumps({"history": FORMAT, **options}) + "\n"]
@@ -90,6 +92,8 @@ class History:
                 pass
             case _:
                 assert_never(outcome)
+        if command.name in ("put", "get"):
+            self._has_answers = True
         self.in_flight -= 1
         self._add("ok", command, time.monotonic_ns() - self._start, extra, value)
 
@@ -103,8 +107,17 @@ class History:
         self._add(kind, command, time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}')
         self.flush()
 
+    def malformed(self, text: str) -> None:
+        """Note the error of some input that isn't a command."""
+        self._first_malformed = self._first_malformed or text
+
+    def end_input(self) -> None:
+        """Record that some input was malformed, if no put or get has succeeded. `check` can't call that valid."""
+        if self._first_malformed and not self._has_answers:
+            self.notice("malformed", [], self._first_malformed)
+
     def notice(self, event: str, ids: Iterable[int], text: str) -> None:
-        """Record an event that isn't a command ("died" or "warning"), and flush."""
+        """Record an event that isn't a command ("died", "warning" or "malformed"), and flush."""
         now = time.monotonic_ns() - self._start
         self._lines.append(
             f'{{"index": {self._index}, "type": "info", "process": {MASTER}, "f": "{event}", '

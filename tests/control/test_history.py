@@ -274,3 +274,12 @@ def test_full_disk() -> None:
     result = run(f"{PAIR}put 5 k v\nget 5 k\n", "--history", "/dev/full")
     assert (result.stdout, result.status) == (b"k:v\n", 0)
     assert result.errors == ["warning: /dev/full: No space left on device; the history is incomplete"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("ending", "verdict"), [("", "valid"), ("putt 5 k v\n", "unknown"), ("putt 5 k v\nput 5 k v\n", "valid")]
+)
+def test_typos_without_a_success_are_unknown(ending: str, verdict: str, tmp_path: Path) -> None:
+    run(f"joinServer 0\njoinClient 5 0\n{ending}", "--history", str(tmp_path / "history"))
+    assert check(tmp_path / "history").verdict == verdict
