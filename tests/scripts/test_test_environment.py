@@ -122,6 +122,12 @@ def test_own_path_leads_to_the_copy(project: Path) -> None:
 
 
 @pytest.mark.long
+def test_temporary_file_can_be_renamed(project: Path, mode: list[str]) -> None:
+    master(project, "import os, tempfile; os.replace(tempfile.mkstemp()[1], 'data')")
+    run_test(project, *mode)
+
+
+@pytest.mark.long
 def test_shell_syntax(project: Path) -> None:
     hand_in(project, {"bin/master": '#!/bin/sh\necho "$LEVEL" up\nexec python3 ../store.py\n'})
     run_test(project, "--master", "cd bin && LEVEL=DEBUG ./master | grep -v DEBUG")

@@ -8,13 +8,16 @@ starts another run on its core.
 
 Idle runs may all wake up at once, and then slow each other down. A result that this may have changed is discarded. The
 run is repeated with no more runs than cores, and its program's runs no longer count as idle.
+
+A run in a busy loop needs its core until the timeout. The remaining jobs of such a program wait until all others have
+started.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from tools.grading.running.process_tree import available_memory_share
@@ -87,6 +90,18 @@ class Schedule:
         self._shares = shares
         self._hanging: set[object] = set()  # programs whose latest run timed out quietly
         self._waking: set[object] = set()  # programs of which a run had to be repeated
+        self._spinning: set[object] = set()  # programs of which a run timed out while it was active
+        self._last: deque[Job] = deque()
+
+    def next_job(self, waiting: Iterator[Job]) -> Job | None:
+        """Take the job to start next: one of `repeats`, one of *waiting*, or one that was put last."""
+        if self.repeats:
+            return self.repeats.pop(0)
+        for job in waiting:
+            if not (self._shares and _program_of(job) in self._spinning):
+                return job
+            self._last.append(job)
+        return self._last.popleft() if self._last else None
 
     def has_room(self) -> bool:
         """Check whether another run may start now."""
@@ -120,6 +135,8 @@ class Schedule:
             is_doubtful = run.crowded and result.starved
         else:
             self._hanging.discard(program)
+            if timed_out:
+                self._spinning.add(program)
             is_doubtful = run.shared and (timed_out or result.starved)
         if not is_doubtful:
             return run.job

@@ -93,12 +93,18 @@ def programs_in(texts: Iterable[str]) -> Iterator[str]:
     return filter(os.path.isabs, filter(None, map(shutil.which, words)))
 
 
-def paths_for_script(path: str) -> Iterator[str]:
-    """Yield a script's folder, and the paths in its `#!` line and its code. For any other file, yield nothing."""
-    is_packaged = path.startswith("/usr/") and not path.startswith("/usr/local/")  # It needs only the system.
-    if not is_packaged and (path.endswith((".py", ".js", ".sh")) or shebang(Path(path)) is not None):
-        yield os.path.dirname(path)
-        yield from paths_in([re.sub(r"(?<!\S)#(?!!).*", "", _read(Path(path)))])
+def is_script(path: str) -> bool:
+    """Check whether a file is a script that may need its neighbours. The system's own need only the system."""
+    is_packaged = path.startswith("/usr/") and not path.startswith("/usr/local/")
+    return not is_packaged and (path.endswith((".py", ".js", ".sh")) or shebang(Path(path)) is not None)
+
+
+def paths_in_script(path: str) -> Iterator[str]:
+    """Yield the paths in a script's `#!` line and, if it is a shell script, in its code."""
+    text = shebang(Path(path)) or ""
+    if path.endswith(".sh") or re.search(r"sh\b", text):
+        text += "\n" + re.sub(r"(?<!\S)#.*", "", _read(Path(path)))
+    return paths_in([text])
 
 
 def caches_in(texts: Iterable[str]) -> set[str]:

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 import socket
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -48,6 +49,8 @@ _PROJECT_PARTS = (
     "target",
 )
 """A program in such a folder belongs to the project around it."""
+
+_INTERPRETER = re.compile(r"(python|pypy|node|ruby|perl|lua|php|bash)[\d.]*t?")
 
 
 class Access(Enum):
@@ -95,7 +98,7 @@ class GradingPolicy:
         """
         self._variables = variables
         self._empty = {*TEMPORARY, *filter(None, [home])}
-        teachers = {*confidential, *self._empty, os.path.realpath(Path("~").expanduser())}
+        teachers = {*confidential, *self._empty, os.path.realpath(os.path.expanduser("~"))}
         with suppress(OSError):  # The current folder was removed.
             teachers.add(os.getcwd())
         self._occupied = {str(folder) for path in map(Path, teachers) for folder in (path, *path.parents)}
@@ -109,10 +112,13 @@ class GradingPolicy:
         """
         named = _resolve(software.paths_in(commands)) - self._too_wide
         files = {*filter(os.path.isfile, named), *_resolve(software.programs_in(commands))}
-        own = {str(origin)} if origin else {self._project_of(path) for path in named if not software.is_system(path)}
-        if not origin:  # A project in a system folder may be the course, which is hidden.
-            own |= {self._project_of(path) for path in named if not self._hidden.isdisjoint(_ancestors(path))}
-        needed = _resolve([*self._needs_of(files), *self._interpreter_of(program)]) - self._too_wide
+        scripts = {*filter(software.is_script, files)}
+        wrapped = _resolve(path for script in scripts for path in software.paths_in_script(script)) - self._occupied
+        scripts |= {*filter(software.is_script, wrapped)}
+        own = {str(origin)} if origin else self._projects(named | (wrapped & scripts))
+        installations = [folder for file in files | wrapped for folder in self._installations_of(file)]
+        needed = _resolve([*wrapped, *installations, *self._interpreter_of(program)])
+        needed |= {os.path.dirname(script) for script in scripts if not os.path.islink(script)} - self._occupied
         shown = _rules(Access.PRIVATE, self._software | needed | named)
         hidden = _rules(Access.HIDDEN, self._hidden)
         forced = [*_rules(Access.HIDDEN, self._empty - named), *_rules(Access.PRIVATE, own), *caches]
@@ -127,18 +133,10 @@ class GradingPolicy:
         others = _resolve(software.paths_in(value for name, value in self._variables.items() if name != "PATH"))
         return _resolve(found) | others - self._occupied
 
-    def _needs_of(self, files: Iterable[str]) -> Iterator[str]:
-        """Yield the installations of the teacher's programs and, for a script, its folder and the paths in it."""
-        for file in files:
-            yield from self._installations_of(file)
-            for path in software.paths_for_script(file):
-                if os.path.realpath(path) not in self._occupied:
-                    yield from (path, *self._installations_of(path))
-
     def _interpreter_of(self, program: Path) -> Iterator[str]:
-        """Yield the interpreter in a student's `#!` line, provided that it is part of an installation."""
+        """Yield the interpreter in a student's `#!` line, with its installation. No other program qualifies."""
         for path in software.paths_in((software.shebang(program) or "").split()[:1]):
-            if os.access(path, os.X_OK) and (installations := [*self._installations_of(path)]):
+            if _INTERPRETER.fullmatch(Path(path).name) and (installations := [*self._installations_of(path)]):
                 yield from (path, *installations)
 
     def _installations_of(self, file: str) -> Iterator[str]:
@@ -146,6 +144,14 @@ class GradingPolicy:
         for path in filter(os.path.isfile, {file, os.path.realpath(file)}):
             if os.access(path, os.X_OK):
                 yield from software.installation(os.path.dirname(path), self._occupied)
+
+    def _projects(self, paths: Iterable[str]) -> set[str]:
+        """Return the projects of those paths that aren't visible as part of the system."""
+        return {
+            self._project_of(path)
+            for path in paths
+            if not software.is_system(path) or not self._hidden.isdisjoint(_ancestors(path))
+        }
 
     def _project_of(self, path: str) -> str:
         """Return the folder that a program in place may use: for `kvs/target/release/master`, that is `kvs`."""

@@ -163,7 +163,7 @@ class Workers:
         while True:
             while schedule.has_room():
                 is_repeat = bool(schedule.repeats)
-                if (job := schedule.repeats.pop(0) if is_repeat else next(waiting, None)) is None:
+                if (job := schedule.next_job(waiting)) is None:
                     break
                 schedule.cores = self._number if job.warm else self.jobs
                 try:

@@ -74,6 +74,8 @@ finally:
 several chunks, which could interleave with another process's output, so this puts whole lines back together. It then
 imports the module that it hides. If there is none, Python ignores the error."""
 
+_TMPDIR_IN_PROJECT = ".daadkvs-tmp"
+
 _MAX_ATTEMPTS = 3
 """How often a test is run if the grader is paused each time."""
 
@@ -264,6 +266,10 @@ class Workspace:
         for link in self._linked_environments(job):  # At the project's own path, it would lead to itself.
             link.unlink()
             link.mkdir()
+        if self._config.inherit and job.origin:  # No file could be renamed from another mount into the project.
+            (self._copy.path / job.cwd / _TMPDIR_IN_PROJECT).mkdir(mode=0o700, exist_ok=True)
+            self._scratch.rmdir()
+            self._scratch.symlink_to(job.origin / _TMPDIR_IN_PROJECT)
         return run(self._program(job, **variables)._replace(view=view, observer=self._observer), job.given)
 
     def _run_shared(self, job: Job) -> RunResult:

@@ -71,6 +71,16 @@ def test_repeat_has_its_own_core() -> None:
     assert schedule.finish(0, TIMED_OUT)
 
 
+def test_busy_loop_goes_last() -> None:
+    schedule, waiting = Schedule(shares=True), iter(map(job, ["spins", "spins", "spins", "correct"]))
+    order = []
+    while next_job := schedule.next_job(waiting):
+        order.append(next_job.token)
+        schedule.start(0, next_job, is_repeat=False)
+        schedule.finish(0, TIMED_OUT if next_job.token == "spins" else ENDED)
+    assert order == ["spins", "correct", "spins", "spins"]
+
+
 @pytest.mark.long
 def test_hanging_runs_are_overtaken() -> None:
     """Both cores are taken for an hour."""

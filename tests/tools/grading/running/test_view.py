@@ -125,7 +125,7 @@ def test_course_in_a_system_folder(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_students_cannot_name_paths(tests: Path, tmp_path: Path) -> None:
     require_namespaces()
-    solution = hand_in(tmp_path / "solution", {"master": SHELL, "answer": "a:b\n"})
+    solution = hand_in(tmp_path / "solution", {"master": SHELL, "answer": "a:b\n", "lib/x": ""})
     programs = {
         "ann/master": f"#!{solution}/master\n",
         "bob/master": f"#!/bin/cat {solution}/answer\n",
@@ -146,6 +146,19 @@ def test_program_in_place_sees_its_project(tests: Path, tmp_path: Path) -> None:
     program = f"#!/bin/sh\ncat {tmp_path}/in/ann/answer {tmp_path}/in/bob/answer; true\n"
     hand_in(tmp_path / "in", {"ann/target/release/master": program, "ann/answer": "a:b\n", "bob/answer": "mine\n"})
     assert scores(tests, "--master", tmp_path / "in/ann/target/release/master") == {"master": 1}
+
+
+@pytest.mark.long
+def test_wrapper_brings_the_modules_of_its_program(tests: Path, tmp_path: Path) -> None:
+    """But the paths in a Python program show nothing."""
+    require_namespaces()
+    main = f"#!{sys.executable}\nimport os, store\nassert not os.path.exists('{tmp_path}/notes') or print('visible')\n"
+    wrapper = f"#!/bin/sh\nexec {sys.executable} {tmp_path}/kvs/main.py\n"
+    hand_in(tmp_path, {"kvs/main.py": main, "kvs/store.py": CORRECT, "tools/master": wrapper, "notes": ""})
+    master = ["--master", tmp_path / "tools/master"]
+    assert scores(tests, *master) == {"master": 1}
+    assert scores(tests, *master, "--submissions", hand_in(tmp_path / "ann", {"master": SHELL})) == {"ann": 1}
+    assert scores(tests, "--master", tmp_path / "kvs/main.py") == {"main.py": 1}
 
 
 def test_program_among_the_tests(tests: Path) -> None:
