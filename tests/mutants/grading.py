@@ -103,8 +103,8 @@ MUTANTS = [
     ),
     Mutant(
         "a store that was cut off is a violation",
-        "tools/grading/judging/readings.py",
-        "return self._output.cut_off and position == len(self._pairs)",
+        "tools/grading/judging/divisions.py",
+        "return position == self._cut",
         "return False",
         fails(
             "tools/grading/judging/test_verdict.py::test_store_that_is_cut_off_violates_nothing",
