@@ -338,10 +338,10 @@ class StaysWithItsServer(Correct):
 
 
 class CrashesAtStart(Correct):
-    """Imports a missing module."""
+    """Raises an exception before it reads a command."""
 
     def __init__(self) -> None:
-        __import__("a_module_of_my_own_machine")
+        raise NotImplementedError
 
 
 class CrashesAtKill(Correct):
