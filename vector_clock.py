@@ -103,12 +103,13 @@ class Causality(Enum):
 class VectorClock:
     """An immutable, hashable map from replicas to counters. A missing entry counts as 0."""
 
-    __slots__ = ("_counters", "_packed")
+    __slots__ = ("_counters", "_hash", "_packed")
 
     def __init__(self, counters: Mapping[Replica, int] | Iterable[tuple[tuple[int, int], int]] = ()) -> None:
         """Create a clock. Raises ValueError if a counter is below 1."""
         self._counters: dict[Any, int] = dict(counters)  # by replica; a plain pair is faster to build, and equal
         self._packed: bytes | None = None
+        self._hash: int | None = None
         if min(self._counters.values(), default=1) < 1:
             raise ValueError("the counters of a vector clock begin at 1")
 
@@ -116,6 +117,11 @@ class VectorClock:
     def entries(self) -> tuple[Dot, ...]:
         """Each replica with its counter, sorted by replica."""
         return tuple(Dot(Replica(*replica), counter) for replica, counter in sorted(self._counters.items()))
+
+    @property
+    def counters(self) -> Mapping[tuple[int, int], int]:
+        """The counter of each replica, unsorted. A replica may be a plain pair, which is equal to a `Replica`."""
+        return self._counters
 
     def counter(self, replica: Replica) -> int:
         """Return how many puts of *replica* the clock counts."""
@@ -140,8 +146,13 @@ class VectorClock:
         return self if self.covers(dot) else VectorClock(self._counters | {dot.replica: dot.counter})
 
     def __le__(self, other: VectorClock) -> bool:
+        if self is other:
+            return True
         theirs = other._counters
-        return self is other or all(counter <= theirs.get(replica, 0) for replica, counter in self._counters.items())
+        for replica, counter in self._counters.items():  # noqa: SIM110 (`all` is slower)
+            if counter > theirs.get(replica, 0):
+                return False
+        return True
 
     def compare(self, other: VectorClock) -> Causality:
         """Return whether the write with this clock happened before, after or concurrently with the *other*."""
@@ -184,7 +195,9 @@ class VectorClock:
         return isinstance(other, VectorClock) and self._counters == other._counters
 
     def __hash__(self) -> int:
-        return hash(frozenset(self._counters.items()))
+        if self._hash is None:
+            self._hash = hash(frozenset(self._counters.items()))
+        return self._hash
 
     def __repr__(self) -> str:
         inner = ", ".join(f"{server}/{incarnation}: {counter}" for (server, incarnation), counter in self.entries)

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from support.clicks import EVENT_CLOCK
 from support.pages import report
+from tools.dev import browser
 from tools.dev.driver import ROOT, run
 
 LESSON_SCRIPT = ROOT / "tests" / "tools" / "report" / "sessions.txt"
 
 
 SIZES = {"laptop": (1280, 800), "monitor": (1920, 1080), "phone": (390, 844)}
+
+
+@contextmanager
+def opened(*arguments: Any, **options: Any) -> Iterator[Any]:
+    """Open a report as `browser.opened` does, in which quick clicks are not double clicks."""
+    with browser.opened(*arguments, **options) as page:
+        page.evaluate(f"() => {EVENT_CLOCK}")
+        yield page
 
 
 def make_report(folder: Path, *arguments: str | Path) -> Path:

@@ -1,4 +1,7 @@
-"""Link the history checker's verdict and a script's possible outcomes to the events of a timeline."""
+"""Link the history checker's verdict and a script's possible outcomes to the events of a timeline.
+
+The checkers are imported when they are used, since they take as long to load as a short report takes to build.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +11,6 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args
 
-from checking.history.verdict import check
-from checking.outcomes.analysis import outcomes
-from checking.outcomes.plan import check_line_count
-from checking.outcomes.render import answers_text, qualified_heading
 from control import grammar
 from control.examples import DIRECTION
 from formats.text import clean, is_blank_or_comment, lines_of, read_file, shown, stripped
@@ -30,6 +29,8 @@ class MismatchError(Exception):
 
 def assess_history(timeline: RunTimeline, history: Path) -> dict[str, Any]:
     """Check a run's history and return the verdict for the report. Raises OSError or MismatchError."""
+    from checking.history.verdict import check
+
     verdict = check(history)
     entries = _entries(history)
     issued = {operation.timestamp for operation in timeline.operations if operation.is_write}
@@ -105,6 +106,10 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any]:
 
     Raises OSError, NotTextError, or MismatchError if the run executed a different script.
     """
+    from checking.outcomes.analysis import outcomes
+    from checking.outcomes.plan import check_line_count
+    from checking.outcomes.render import answers_text, qualified_heading
+
     source = read_file(script)
     check_line_count(source, str(script))
     source = clean(source)

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from functools import reduce
 
 from tools.report.timeline import ClockStep, ReceivedClock, RunTimeline, ServerAnswer, StepKind, TimelineWrite
-from vector_clock import Replica, VectorClock, happened_before, rank
+from vector_clock import Replica, VectorClock, rank
 
 MAX_INLINE_ENTRIES = 6
 """The longest clock that is written as a vector, such as [1, 0, 2], beside an event."""
@@ -55,8 +55,10 @@ class ClockFollower:
         for position, (event, answers) in enumerate(operations, 1):
             sent = (ReceivedClock(one.server, self._replies.pop(one.event, VectorClock())) for one in answers)
             received = tuple(reply for reply in sent if reply.clock <= after)  # the others never arrived
-            merged = reduce(VectorClock.merge, (reply.clock for reply in received), self._clocks[client])
-            self._add(event, client, "reply", received, after if position == len(operations) else merged)
+            merged = after
+            if position < len(operations):
+                merged = reduce(VectorClock.merge, (reply.clock for reply in received), self._clocks[client])
+            self._add(event, client, "reply", received, merged)
 
     def learn(self, event: int, server: int, sender: int | None, carried: VectorClock, after: VectorClock) -> None:
         """Record that a server merged the clock in the answer to its pull."""
@@ -79,7 +81,7 @@ def name_replicas(timeline: RunTimeline, incarnations: dict[int, list[int]]) -> 
     """
     clocks = {*(write.clock for write in timeline.writes), *(step.after for step in timeline.steps)}
     clocks.update(one.clock for step in timeline.steps for one in step.received)
-    replicas = {dot.replica for clock in clocks for dot in clock.entries}
+    replicas = set(map(Replica._make, set().union(*(clock.counters for clock in clocks))))
     silent = incarnations.keys() - {replica.server for replica in replicas}
     replicas |= {Replica(server, incarnations[server][0]) for server in silent}
     labels = {}
@@ -132,7 +134,7 @@ def _add_to_chain(writes: list[TimelineWrite], number: int, chains: list[list[in
     write = writes[number]
 
     def is_before(earlier: int) -> bool:
-        return happened_before(writes[earlier].version, write.version)
+        return writes[earlier].clock <= write.clock
 
     write.chain = len(chains)
     for index, chain in enumerate(chains):
@@ -140,7 +142,7 @@ def _add_to_chain(writes: list[TimelineWrite], number: int, chains: list[list[in
             write.chain = min(write.chain, index)
             continue
         first = chain[bisect_left(chain, True, key=lambda earlier: not is_before(earlier))]
-        if not happened_before(write.version, writes[first].version):
+        if not write.clock <= writes[first].clock:
             write.rivals.append(first)
     if write.chain == len(chains):
         chains.append([])

@@ -38,17 +38,16 @@ def hide_discarded(traces: Mapping[str, Iterable[TraceEvent]]) -> Mapping[str, I
 
 def _hide(events: Iterable[TraceEvent], timestamps: set[int]) -> Iterator[TraceEvent]:
     for event in events:
-        yield _blank(event) if timestamps and _first_timestamp(event) in timestamps else event
+        is_discarded = event.name in ("executed", "operated") and timestamps and _first_timestamp(event) in timestamps
+        yield _blank(event) if is_discarded else event
 
 
 def _first_timestamp(event: TraceEvent) -> int | None:
     """Return the timestamp of an event's first operation, if it has any. All of them belong to one batch."""
     if event.name == "executed":
         parts = [operations for _, operations, _ in event.details["parts"]]
-    elif event.name == "operated":
-        parts = [event.details["operations"]]
     else:
-        return None
+        parts = [event.details["operations"]]
     return next((operation[2] for packed in parts for operation in msgpack.unpackb(packed)), None)
 
 

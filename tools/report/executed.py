@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -19,6 +20,14 @@ class Executed(NamedTuple):
     key: bytes
     result: Write | bytes | str
     """The write of a put. For a get, the value or "ERR_KEY"; in releases up to 0.4.0 also "ERR_DEP"."""
+
+
+def read_clock(numbers: Sequence[int]) -> VectorClock:
+    """Decode a clock in a trace. Raises ValueError or TypeError if it is malformed."""
+    return _read_clock(tuple(numbers))
+
+
+_read_clock = lru_cache(maxsize=256)(VectorClock.from_wire)  # a clock passes through several processes unchanged
 
 
 def read_executed(details: Mapping[str, Any]) -> list[Executed]:
@@ -41,7 +50,7 @@ def _read_part(operations: list[Any], answers: list[Any]) -> Iterator[Executed]:
             continue
         *dot, numbers = answer
         if numbers is not None:  # otherwise it is the same as in the previous put
-            past = VectorClock.from_wire(numbers)
+            past = read_clock(numbers)
         yield _put(timestamp, key, value, dot, past)
 
 

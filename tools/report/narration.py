@@ -35,8 +35,14 @@ class _Narrator:
 
     def describe(self, number: int, event: TimelineEvent) -> str:
         handler: Callable[[int, TimelineEvent], str] | None = getattr(self, f"_on_{event.kind}", None)
-        sentence = handler(number, event) if handler is not None else ""
-        return " ".join([sentence, *self._describe_conflicts(event), *self._describe_partitions(number)]).strip()
+        if handler is None:
+            return ""
+        sentence = handler(number, event)
+        if event.conflicts:
+            sentence = " ".join([sentence, *self._describe_conflicts(event)])
+        if number in self._partitions:
+            sentence = " ".join([sentence, *self._describe_partitions(number)])
+        return sentence.strip()
 
     def _name(self, process: int) -> str:
         return self._timeline.processes[process]
@@ -63,12 +69,12 @@ class _Narrator:
             yield f"This resolves the conflict{'s' * (len(keys) > 1)} on {list_some(keys)} at this server."
 
     def _describe_partitions(self, number: int) -> Iterator[str]:
-        """Describe the partitions, if this event changed them."""
-        partitions = self._partitions.get(number)
-        if partitions is not None and len(partitions) > 1:
+        """Describe the partitions that an event has changed."""
+        partitions = self._partitions[number]
+        if len(partitions) > 1:
             names = "; ".join(listed(map(self._name, partition)) for partition in partitions)
             yield f"The servers are now in {len(partitions)} partitions: {names}."
-        elif partitions is not None and len(partitions[0] if partitions else ()) > 1:
+        elif partitions and len(partitions[0]) > 1:
             before = [len(found) for event, found in self._timeline.partitions if event < number]
             if before and before[-1] > 1:
                 yield "All running servers can reach each other again."

@@ -9,12 +9,14 @@ operations takes a twentieth of the size of plain JSON records.
 | "numbers" | delta-encoded integers, with null for a missing value         |
 | "times"   | the same, in tenths of a microsecond                          |
 | "texts"   | strings                                                       |
+| "sparse"  | the number of records, the indexes of those whose string is   |
+|           | not empty as "numbers", then these strings                    |
 | "names"   | the distinct strings, then each record's index into them      |
 | "flags"   | 0 or 1 for each record                                        |
 | "lists"   | the length of each record's list, then all items as "numbers" |
 
-A vector clock is stored once, in the table *clocks*, as a list: index of a replica, counter, index, counter, and so on.
-Other columns refer to it by its index.
+A vector clock is stored once, in the table *clocks*, and other columns refer to it by its index. Its record lists the
+entries in which it differs from the previous clock: index of a replica, counter, index, counter, and so on.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ import base64
 import json
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from operator import attrgetter, itemgetter
+from itertools import chain, compress, count, pairwise
+from operator import attrgetter
 from typing import Any
 
 from tools.report.timeline import RunTimeline
@@ -35,16 +38,16 @@ COLUMNS = {
         "time": "times",
         "position": "numbers",
         "kind": "names",
-        "clock": "lists",
+        "ordinal": "numbers",
         "text": "texts",
-        "where": "texts",
+        "where": "sparse",
         "line": "numbers",
-        "command_name": "names",
+        "command_name": "sparse",
         "operation": "numbers",
         "writes": "lists",
-        "printed": "texts",
-        "new_clock": "texts",
-        "conflict_mark": "names",
+        "printed": "sparse",
+        "new_clock": "sparse",
+        "conflict_mark": "sparse",
         "narration": "texts",
     },
     "messages": {
@@ -138,7 +141,7 @@ NESTED = {
 
 def pack(timeline: RunTimeline, **extra: Any) -> str:
     """Encode a timeline and *extra* top-level fields as one line of base64, which needs no escaping in HTML."""
-    compressor = zlib.compressobj(6)
+    compressor = zlib.compressobj(3)  # the default level saves an eighth of the size, in three times the time
     chunks = [compressor.compress(chunk.encode("utf-8", "backslashreplace")) for chunk in _json(timeline, extra)]
     return base64.b64encode(b"".join([*chunks, compressor.flush()])).decode()
 
@@ -167,18 +170,17 @@ def _json(timeline: RunTimeline, extra: dict[str, Any]) -> Iterator[str]:
         yield f'{separator}"{table}":'
         separator = ","
         inner = "{"
+        records, owners = _records(timeline, table)
         for column, kind in columns.items():
             yield f'{inner}"{column}":'
-            values = list(map(_getter(table, column), _records(timeline, table)))
+            values: list[Any] = owners if column == "owner" else _column(records, column)
             if kind == "clocks":
                 yield _dumps(["numbers", *_numbers([clocks.setdefault(clock, len(clocks)) for clock in values])])
             else:
                 yield _dumps([kind, *_PACK[kind](values)])
             inner = ","
         yield "}"
-    columns_of = {replica: index for index, replica in enumerate(timeline.replicas)}
-    vectors = [[part for one, counter in clock.entries for part in (columns_of[one], counter)] for clock in clocks]
-    yield f',"clocks":{_dumps({"vector": ["lists", *_lists(vectors)]})}'
+    yield f',"clocks":{_dumps({"changed": ["lists", *_lists(_clock_changes(timeline, clocks))]})}'
     yield "}}"
 
 
@@ -186,32 +188,39 @@ def _dumps(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
-def _records(timeline: RunTimeline, table: str) -> Iterable[Any]:
-    """Return the records of a table. A nested record comes as (index of its parent, record)."""
+def _records(timeline: RunTimeline, table: str) -> tuple[list[Any], list[int]]:
+    """Return the records of a table and, if they are nested, the index of each one's parent."""
     if table not in NESTED:
-        records: Iterable[Any] = getattr(timeline, table)
-        return records
-    owners, name = NESTED[table]
-    return (
-        (number, record) for number, owner in enumerate(getattr(timeline, owners)) for record in getattr(owner, name)
-    )
+        return getattr(timeline, table), []
+    parents, name = NESTED[table]
+    nested = _column(getattr(timeline, parents), name)
+    return list(chain.from_iterable(nested)), [number for number, records in enumerate(nested) for _ in records]
 
 
-def _getter(table: str, column: str) -> Callable[[Any], Any]:
-    """Return a function that reads a column from an item of `_records`."""
-    if table not in NESTED:
-        return attrgetter(column)
-    if column in ("owner", "text"):
-        return itemgetter(column == "text")
-    return lambda record: getattr(record[1], column)
+def _column(records: list[Any], name: str) -> list[Any]:
+    """Return a field of all records. A string is its own only field."""
+    return records if records and isinstance(records[0], str) else list(map(attrgetter(name), records))
+
+
+def _clock_changes(timeline: RunTimeline, clocks: Iterable[VectorClock]) -> list[list[int]]:
+    """Return the records of the table *clocks*. Clocks grow with every restart, but few entries change."""
+    indexes: dict[tuple[int, int], int] = {replica: index for index, replica in enumerate(timeline.replicas)}
+    changes = []
+    for before, after in pairwise(clock.counters for clock in (VectorClock(), *clocks)):
+        changed = sorted({replica for replica, _ in before.items() ^ after.items()})
+        changes.append([part for replica in changed for part in (indexes[replica], after.get(replica, 0))])
+    return changes
 
 
 def _numbers(values: Sequence[int | None]) -> tuple[list[int | None]]:
     last = 0
     deltas: list[int | None] = []
     for value in values:
-        deltas.append(None if value is None else value - last)
-        last = last if value is None else value
+        if value is None:
+            deltas.append(None)
+        else:
+            deltas.append(value - last)
+            last = value
     return (deltas,)
 
 
@@ -219,21 +228,25 @@ def _times(values: Sequence[float]) -> tuple[list[int | None]]:
     return _numbers([round(10 * value) for value in values])
 
 
+def _sparse(values: Sequence[str]) -> tuple[int, list[int | None], list[str]]:
+    return len(values), *_numbers(list(compress(count(), values))), list(filter(None, values))
+
+
 def _names(values: Sequence[str]) -> tuple[list[str], list[int]]:
-    positions: dict[str, int] = {}
-    numbers = [positions.setdefault(value, len(positions)) for value in values]
-    return list(positions), numbers
+    positions = {value: position for position, value in enumerate(dict.fromkeys(values))}
+    return list(positions), [positions[value] for value in values]
 
 
 def _lists(values: Sequence[Sequence[int]]) -> tuple[list[int], list[int | None]]:
-    return [len(value) for value in values], *_numbers([number for value in values for number in value])
+    return list(map(len, values)), *_numbers(list(chain.from_iterable(values)))
 
 
-_PACK: dict[str, Callable[[Any], tuple[list[Any], ...]]] = {
+_PACK: dict[str, Callable[[Any], tuple[object, ...]]] = {
     "numbers": _numbers,
     "times": _times,
+    "sparse": _sparse,
     "names": _names,
     "lists": _lists,
     "texts": lambda values: (values,),
-    "flags": lambda values: ([int(value) for value in values],),
+    "flags": lambda values: (list(map(int, values)),),
 }

@@ -25,7 +25,7 @@ _LINE = ": line "
 
 def short_names(paths: Iterable[str]) -> dict[str, str]:
     """Name each absolute path by its shortest end that tells it from the others. Relative paths stay as they are."""
-    parsed = {path: PurePath(path) for path in paths}
+    parsed = {path: PurePath(path) for path in set(paths)}
     distinct = set(parsed.values())
     return {path: _short_name(one, distinct - {one}) if one.is_absolute() else path for path, one in parsed.items()}
 
@@ -55,22 +55,30 @@ def _scripts_in(event: TraceEvent) -> Iterator[str]:
             yield script
 
 
-def _without_paths(event: TraceEvent, names: dict[str, str]) -> TraceEvent:
-    def shorten(text: str) -> str:
-        script, separator, rest = text.partition(_LINE)
-        return _FOLDERS.sub("…/", names.get(script, script) + separator + rest)
+def _rename(text: str, names: dict[str, str]) -> str:
+    """Shorten the script with which a text begins, if it does."""
+    script, separator, rest = text.partition(_LINE)
+    return names.get(script, script) + separator + rest
 
+
+def _shorten(text: str, names: dict[str, str]) -> str:
+    return _FOLDERS.sub("…/", _rename(text, names))
+
+
+def _without_paths(event: TraceEvent, names: dict[str, str]) -> TraceEvent:
     details = event.details
     changes: dict[str, Any]
     match event.name:
         case "run":
-            changes = {name: list(map(shorten, details[name])) for name in ("options", "scripts") if name in details}
+            changes = {
+                name: [_shorten(word, names) for word in details.get(name, ())] for name in ("options", "scripts")
+            }
         case "command":
-            changes = {"where": shorten(details["where"])}
+            changes = {"where": _rename(details["where"], names)}
         case "group":
-            changes = {"commands": [[shorten(where), text] for where, text in details["commands"]]}
+            changes = {"commands": [[_rename(where, names), text] for where, text in details["commands"]]}
         case "error" | "warning":
-            changes = {name: shorten(details[name]) for name in ("text", "where", "reason") if name in details}
+            changes = {name: _shorten(details[name], names) for name in ("text", "where", "reason") if name in details}
         case _:
             return event
     return event._replace(details=details | changes)

@@ -7,7 +7,9 @@ releases up to 0.4.0 it kept only the winner, so their traces have no conflicts 
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from functools import cache
 
 from formats.messages import Write, shown_once
 from formats.omissions import abridged
@@ -29,20 +31,20 @@ class Stores:
         """Create empty stores. *writes* grows together with `timeline.writes`, and has the same order."""
         self._timeline = timeline
         self._writes = writes
-        self._held: dict[int, dict[bytes, tuple[int, ...]]] = {}  # server -> key -> siblings, the winner first
+        self._order = CausalOrder()  # one for the run: a timeline keeps all clocks anyway
+        self._held: dict[int, dict[bytes, tuple[int, ...]]] = defaultdict(dict)  # server -> key -> siblings
 
     def keys(self, server: int) -> Iterable[bytes]:
         """Return the keys that have a value at a server."""
-        return self._held.get(server, ())
+        return self._held[server]
 
-    def winner(self, server: int, key: bytes) -> int | None:
-        """Return the write with which a server answers a get."""
-        held = self._all(server, key)
-        return held[0] if held else None
+    def winners(self, servers: Iterable[int], key: bytes) -> dict[int, int | None]:
+        """Return the write with which each server answers a get."""
+        return {server: self._held[server].get(key, (None,))[0] for server in servers}
 
     def siblings(self, server: int, key: bytes) -> tuple[int, ...]:
         """Return a key's siblings, the winner first. A put that two servers stored in a fail-over counts once."""
-        held = self._all(server, key)
+        held = self._held[server].get(key, ())
         if len(held) < 2:
             return held
         numbers = {self._writes[number]: number for number in held}
@@ -50,25 +52,23 @@ class Stores:
 
     def hold(self, server: int, key: bytes, writes: Sequence[int]) -> None:
         """Let a server hold these siblings, and nothing else for the key."""
-        self._held.setdefault(server, {}).pop(key, None)
+        self._held[server].pop(key, None)
         if writes:
             self.merge(server, key, writes)
 
     def merge(self, server: int, key: bytes, writes: Sequence[int]) -> None:
         """Add a put, or another server's siblings, and drop the obsolete writes."""
-        held = self._all(server, key)
-        numbers = {self._writes[number]: number for number in (*writes, *held)}
+        mine = {self._writes[number]: number for number in self._held[server].get(key, ())}
+        theirs = {self._writes[number]: number for number in writes}
+        numbers = mine | theirs
         if keeps_siblings(self._timeline.version):
-            mine, theirs = ([self._writes[number] for number in side] for side in (held, writes))
-            kept = merge(mine, theirs, CausalOrder())
+            kept = merge(list(mine), list(theirs), self._order)
         else:
             kept = [max(numbers, key=rank)]
-        self._held.setdefault(server, {})[key] = tuple(numbers[write] for write in kept)
-
-    def _all(self, server: int, key: bytes) -> tuple[int, ...]:
-        return self._held[server].get(key, ()) if server in self._held else ()
+        self._held[server][key] = tuple([numbers[write] for write in kept])
 
 
+@cache
 def keeps_siblings(version: str) -> bool:
     """Return whether the servers of a release keep siblings. Without the master's trace, assume that they do."""
     numbers = re.match(r"(\d+)\.(\d+)", version)

@@ -6,6 +6,7 @@ into `RunTimeline.processes`, not the ids that a script uses.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import chain, count
 from operator import itemgetter
@@ -14,7 +15,7 @@ from typing import Literal, NamedTuple, assert_never
 from control.trace_events import TracedProblem
 from formats import output
 from formats.commands import Command
-from vector_clock import Replica, VectorClock, Version, happened_before
+from vector_clock import Causality, Replica, VectorClock, Version
 
 MASTER = "master"
 
@@ -78,8 +79,8 @@ class TimelineEvent:
     """Microseconds since the run began."""
     kind: str
     """The name of the event, as in rpc/tracing.py."""
-    clock: tuple[int, ...]
-    """The entries of the process's tracing clock that changed, flattened: process, count, process, count, …"""
+    ordinal: int
+    """The event's number in its process's trace, which is that process's entry in the tracing clock."""
     position: int = 0
     """The index of the event in the order of the script, which differs from that in time only within a batch."""
     text: str = ""
@@ -95,7 +96,7 @@ class TimelineEvent:
     peers: tuple[int, ...] = ()
     """The ids of the other servers in an event about links, or about a pull that was applied, delayed or lost."""
     operation: int | None = None
-    writes: list[int] = field(default_factory=list)
+    writes: Sequence[int] = ()
     printed: str = ""
     """What the command printed, for display."""
     output: bytes = b""
@@ -193,7 +194,7 @@ class TimelineWrite:
         """Return whether *other* is a different write to the same key and neither happened before the other."""
         if self.key != other.key or self.timestamp == other.timestamp:  # a fail-over can store one put twice
             return False
-        return not happened_before(self.version, other.version) and not happened_before(other.version, self.version)
+        return self.clock.compare(other.clock) is Causality.CONCURRENT
 
 
 class ReceivedClock(NamedTuple):

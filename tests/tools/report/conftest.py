@@ -11,6 +11,7 @@ from support.batches import PADDING
 from support.reports import (
     LESSON_SCRIPT,
     make_report,
+    opened,
     record,
     reported,
 )
@@ -18,7 +19,6 @@ from support.scripts import FAULTS, SESSIONS, generated
 from support.timelines import traced
 
 from rpc.tracing import count_batches
-from tools.dev.browser import opened
 from tools.report.timeline import RunTimeline
 
 

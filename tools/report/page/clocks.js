@@ -98,14 +98,10 @@ const heading = (replica) => `S${replica.replace(/, incarnation ([2-4])$/, (_, n
 
 /** Returns a table with a column per replica. In a row with *against*, the entries that differ from it are marked. */
 function clockTable(run, corner, rows, name) {
-  const counters = (clock) => {
-    const { vector } = run.clocks[clock];
-    return new Map(d3.range(0, vector.length, 2).map((index) => [vector[index], vector[index + 1]]));
-  };
-  const used = new Set(rows.flatMap(({ clock }) => [...counters(clock).keys()]));
+  const used = new Set(rows.flatMap(({ clock }) => [...run.countersOf(clock).keys()]));
   const replicas = d3.range(run.replicas.length).filter((one) => run.replicas.length <= MAX_COLUMNS || used.has(one));
   const row = ({ label, remark, clock, against = clock }) => {
-    const [own, other] = [counters(clock), counters(against)];
+    const [own, other] = [run.countersOf(clock), run.countersOf(against)];
     const cells = replicas.map((replica) =>
       element("td", { class: own.get(replica) === other.get(replica) ? null : "differs" }, own.get(replica) ?? 0),
     );

@@ -165,7 +165,8 @@ export class Quiz {
   }
 
   showQuestion({ get, choices, omitted }) {
-    const { key, client, where } = get;
+    const { key, client } = get;
+    const where = this.run.placeOf(get);
     const buttons = choices.map(({ label }, pick) =>
       element("button", { onclick: () => this.go(this.position, [...this.picks, pick]) }, label),
     );

@@ -10,10 +10,9 @@ from support.pages import axe, use
 from support.reports import (
     current,
     make_report,
+    opened,
     size,
 )
-
-from tools.dev.browser import opened
 
 
 @pytest.mark.long

@@ -7,11 +7,10 @@ from typing import Any
 
 import pytest
 from support.batches import PADDING
-from support.reports import reported
+from support.reports import opened, reported
 from support.scripts import FAULTS, generated
 
 from rpc.tracing import count_batches
-from tools.dev.browser import opened
 
 AT_EVERY_LINE = """() => {
     view.stores.isOpen = true;

@@ -9,12 +9,11 @@ import pytest
 from support.reports import (
     make_report,
     mark,
+    opened,
     reported,
     table,
 )
 from support.timelines import CLOCK_ONLY, CONFLICTS
-
-from tools.dev.browser import opened
 
 
 @pytest.fixture(scope="module")

@@ -11,11 +11,10 @@ from support.reports import (
     assert_no_overlap,
     boxes,
     make_report,
+    opened,
     record,
     size,
 )
-
-from tools.dev.browser import opened
 
 
 @pytest.mark.long

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import Any
 
 import pytest
 from support.reports import (
     mark,
 )
+
+from rpc.tracing import read_run, with_vector_clocks
 
 
 @pytest.mark.long
@@ -75,3 +78,15 @@ def test_event_tooltip_and_tracing_clock(small: Any) -> None:
     assert "master:" not in raw.inner_text()  # collapsed by default
     raw.locator("summary").click()
     assert re.search(r"(?s)Tracing clock.*master:\s\d+, client\s10:\s\d+", raw.inner_text())
+
+
+@pytest.mark.long
+def test_tracing_clocks_are_those_of_the_trace(page: Any, trace: Path) -> None:
+    clocks: dict[str, dict[str, int]] = {}
+    expected = []
+    for process, _, new in with_vector_clocks(read_run(trace)):
+        clocks[process] = clocks.get(process, {}) | new
+        expected.append(clocks[process])
+    named = "([process, count]) => [run.processes[process], count]"
+    shown = page.evaluate(f"run.events.map((_, number) => Object.fromEntries(run.clockAt(number).map({named})))")
+    assert shown == expected

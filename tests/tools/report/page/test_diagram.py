@@ -15,14 +15,13 @@ from support.reports import (
     filter_key,
     make_report,
     mark,
+    opened,
     record,
     reported,
     size,
     toggle,
 )
 from support.scripts import FAULTS, generated
-
-from tools.dev.browser import opened
 
 
 @pytest.mark.long

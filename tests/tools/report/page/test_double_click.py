@@ -5,29 +5,41 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.clicks import EVENT_CLOCK, double_click
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("page", ["chromium"], indirect=True)]
+pytestmark = [pytest.mark.long, pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)]
+
+
+@pytest.fixture(autouse=True)
+def timed_presses(page: Any) -> None:
+    """Load the page again with the clock, which must see each press before the page does."""
+    page.add_init_script(EVENT_CLOCK)
+    page.reload()
+    page.wait_for_function("'ready' in document.documentElement.dataset")
+
+
+def click_twice(page: Any, selector: str) -> None:
+    box = page.locator(selector).bounding_box()
+    double_click(page, (box["x"] + box["width"] / 2, box["y"] + box["height"] / 2))
 
 
 def test_toggles_act_once(page: Any) -> None:
-    page.dblclick("#menu > summary")
-    page.dblclick("[data-kind=links]")
-    page.dblclick("[data-process='client 11']")
+    for control in ("#menu > summary", "[data-kind=links]", "[data-process='client 11']", "#legend > summary"):
+        click_twice(page, control)
     assert page.evaluate("[layout.shown.links, layout.hidden.size]") == [False, 1]
-    page.dblclick("#legend > summary")
     assert page.is_visible("#legend ul")
 
 
 def test_quiz_skips_nothing(page: Any) -> None:
-    page.dblclick("#predict")  # the button that leaves the quiz takes its place
+    click_twice(page, "#predict")  # the button that leaves the quiz takes its place
     for question in (1, 2, 3):
         assert f"Question {question} of" in page.inner_text("#details")
-        page.dblclick(".choices button >> nth=-1")
-        page.dblclick("text=next question")
+        click_twice(page, ".choices button >> nth=-1")
+        click_twice(page, "text=next question")
         assert page.is_visible(".choices")
 
 
 def test_quick_steps_all_count(page: Any) -> None:
     before = page.evaluate("layout.positionOf(view.moment)")
-    page.click("#forth", click_count=3)
-    assert page.evaluate("layout.positionOf(view.moment)") == before + 3
+    click_twice(page, "#forth")
+    assert page.evaluate("layout.positionOf(view.moment)") == before + 2

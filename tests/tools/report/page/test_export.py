@@ -13,11 +13,10 @@ from support.reports import (
     boxes,
     filter_key,
     make_report,
+    opened,
     record,
     toggle,
 )
-
-from tools.dev.browser import opened
 
 SVG = "{http://www.w3.org/2000/svg}"
 

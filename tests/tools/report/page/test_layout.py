@@ -12,11 +12,10 @@ from support.reports import (
     assert_no_overlap,
     boxes,
     make_report,
+    opened,
     record,
     size,
 )
-
-from tools.dev.browser import opened
 
 PANELS = "header, nav, #script, .player, .viewport, .stores, aside, footer"
 

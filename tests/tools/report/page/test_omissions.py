@@ -8,9 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.reports import make_report, mark, record
-
-from tools.dev.browser import opened
+from support.reports import make_report, mark, opened, record
 
 pytestmark = pytest.mark.long
 

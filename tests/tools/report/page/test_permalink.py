@@ -7,9 +7,7 @@ from typing import Any
 
 import pytest
 from support.pages import use, wait_for_frame
-from support.reports import make_report
-
-from tools.dev.browser import opened
+from support.reports import make_report, opened
 
 
 @pytest.mark.long

@@ -12,12 +12,12 @@ import pytest
 from support.batches import PADDING
 from support.reports import (
     make_report,
+    opened,
     record,
     size,
     table,
 )
 
-from tools.dev.browser import opened
 from tools.dev.driver import ROOT, MasterProcess
 
 

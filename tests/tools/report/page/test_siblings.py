@@ -7,10 +7,8 @@ from typing import Any
 
 import pytest
 from support.pages import axe
-from support.reports import boxes, mark, reported, size
+from support.reports import boxes, mark, opened, reported, size
 from support.timelines import CARTS
-
-from tools.dev.browser import opened
 
 
 @pytest.fixture(scope="module")

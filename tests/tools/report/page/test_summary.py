@@ -11,9 +11,9 @@ import pytest
 from support.reports import (
     current,
     make_report,
+    opened,
 )
 
-from tools.dev.browser import opened
 from tools.dev.driver import run
 
 

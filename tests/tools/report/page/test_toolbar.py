@@ -11,12 +11,11 @@ from support.pages import use
 from support.reports import (
     filter_key,
     mark,
+    opened,
     reported,
     table,
     toggle,
 )
-
-from tools.dev.browser import opened
 
 
 @pytest.mark.long

@@ -12,12 +12,12 @@ from support.pages import report
 from support.reports import (
     make_report,
     mark,
+    opened,
     reported,
     table,
 )
 
 from daadkvs import Run
-from tools.dev.browser import opened
 from tools.dev.driver import run
 
 

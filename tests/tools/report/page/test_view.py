@@ -12,11 +12,10 @@ from support.reports import (
     current,
     filter_key,
     mark,
+    opened,
     reported,
     table,
 )
-
-from tools.dev.browser import opened
 
 
 def test_opens_on_first_err_dep(page: Any) -> None:

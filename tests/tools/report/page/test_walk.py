@@ -10,9 +10,7 @@ from typing import Any
 import pytest
 from support.batches import PADDING
 from support.pages import wait_for_frame
-from support.reports import LESSON_SCRIPT, reported
-
-from tools.dev.browser import opened
+from support.reports import LESSON_SCRIPT, opened, reported
 
 pytestmark = pytest.mark.long
 
