@@ -103,6 +103,8 @@ class Submission:
 
     notes: tuple[str, ...] = ()
     """Sentences about what was adjusted to make it run."""
+    advice: tuple[str, ...] = ()
+    """Those of the `notes` that are for the teacher."""
     doubts: tuple[str, ...] = ()
     """Reasons to think that other files were meant. The teacher should check them, and they count if a test fails."""
     guess: str = ""
@@ -431,7 +433,8 @@ def _lend_packages(submission: Submission, sources: Sequence[Path]) -> Submissio
     """Let a submission import the packages that Daadkvs is installed with, and note those that it uses."""
     submission = replace(submission, packages=own_packages())
     if names := listed(imported_packages(sources, submission.packages)):
-        return submission.with_note(f"It imports {names}; on Gradescope, that needs `autograder --requirements`.")
+        note = f"It imports {names}; on Gradescope, that needs `autograder --requirements`."
+        return replace(submission.with_note(note), advice=(*submission.advice, note))
     return submission
 
 

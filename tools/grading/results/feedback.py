@@ -86,7 +86,9 @@ def _document(title: str, body: Iterable[str]) -> str:
 def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
     identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
     messages = (identity or result.qualifier, *result.notes, result.problem)
-    yield from (f"<p>{_text(message)}</p>" for message in messages if message)
+    yield from (f"<p>{_text(message)}</p>" for message in messages if message and message not in result.advice)
+    if result.problem in result.advice:
+        yield "<p>Your work could not be graded automatically. Your teacher has the details.</p>"
     if result.problem and result.built:
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"

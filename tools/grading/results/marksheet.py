@@ -16,7 +16,7 @@ from tools.grading.results.attention import concerns, doubt
 from tools.grading.results.earlier import NOTHING_HANDED_IN, key_of
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.reporters import made_unique
-from tools.grading.results.scoring import SubmissionResult, result_of
+from tools.grading.results.scoring import SubmissionResult, advice_of, result_of
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
@@ -204,6 +204,7 @@ class Marksheet:
         result = self._results[row.submission]
         if problem := self.submissions[row.submission].problem:
             result = replace(result, cases=(), problem=problem, is_placeholder=row.submission in self._placeholders)
+            result = replace(result, advice=advice_of(self.submissions[row.submission]))
         return self._labelled(result, row)
 
     def _is_kept(self, row: _Row) -> bool:

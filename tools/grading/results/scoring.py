@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import NamedTuple
 
 from tools.grading.intake.submissions import Fault, Submission
@@ -78,6 +79,8 @@ class SubmissionResult:
     """Whether the `problem` is that nothing was handed in. That is the only one that earns a mark: 0."""
     is_placeholder: bool = False
     """Whether this run was given no work of the student. Such a result replaces no earlier one."""
+    advice: tuple[str, ...] = ()
+    """Those of the `notes` and the `problem` that are for the teacher, and stay off the student's page."""
 
     @property
     def has_mark(self) -> bool:
@@ -190,13 +193,14 @@ class Grader:
         """Mark a run. A non-empty *pattern* overrides the case's. Raises GraderError."""
         if failure := failure_of_run(run):
             raise GraderError(failure)
-        case = self._cases[number]
-        found = mark(case.with_pattern(pattern), run)
-        if found.differences and self._explain is not None and number not in self._explained:
+        return mark(self._cases[number].with_pattern(pattern), run, partial(self._with_reasons, number))
+
+    def _with_reasons(self, number: int, case: Case) -> Case:
+        """Add the explanations of a test to one of its cases. They are computed once."""
+        if self._explain is not None and number not in self._explained:
             self._explained.add(number)
-            self._cases[number] = self._explain(case)
-            found = mark(self._cases[number].with_pattern(pattern), run)
-        return found
+            self._cases[number] = self._explain(self._cases[number])
+        return replace(case, reasons=self._cases[number].reasons)
 
 
 def collect(
@@ -221,4 +225,10 @@ def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequen
     """Combine a submission with its results on all *cases*, or on none if it has a problem."""
     details = submission.problem, submission.notes, submission.built, total_points(cases)
     is_empty = bool(submission.problem) and submission.fault is Fault.EMPTY
-    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty)
+    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty, advice=advice_of(submission))
+
+
+def advice_of(submission: Submission) -> tuple[str, ...]:
+    """Return the messages about a submission that only the teacher can act on."""
+    is_for_teacher = submission.problem and submission.fault in (Fault.SETUP, Fault.REVIEW)
+    return (*submission.advice, submission.problem) if is_for_teacher else submission.advice

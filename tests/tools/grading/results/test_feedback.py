@@ -75,6 +75,15 @@ def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
     assert "not an answer: 'starting up'" in text and "pattern" not in text
 
 
+def test_setup_is_discussed_only_with_the_teacher(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"test.txt": SCRIPT})
+    programs = {"ann": "import msgpack\n", "bob": "import a_missing_package\n"}
+    folders = [hand_in(tmp_path / name, {"master.py": code}) for name, code in programs.items()]
+    done = grade(tests, "--submissions", *folders, "--feedback", tmp_path / "pages")
+    for name, advice in (("ann", "autograder --requirements"), ("bob", "the setup may be at fault")):
+        assert advice in done.stdout + done.stderr and advice not in text_of(tmp_path / "pages" / f"{name}.html")
+
+
 def test_omitted_keys_are_restored(tmp_path: Path) -> None:
     hand_in(tmp_path / "tests", {"tests.toml": "[submissions.ann]\npattern = '^(?P<value>.*)$'\n"})
     text = text_of(page(tmp_path / "tests", "old\nnew\n"))
