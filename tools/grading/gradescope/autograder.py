@@ -14,6 +14,7 @@ import time
 import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
@@ -188,6 +189,7 @@ def _test(number: int, case: Case, progress: Progress | None, missing: str) -> d
     elif is_secret:
         output = ["This is a hidden test, so its script and output are not shown."]
     else:
+        result = replace(result, marks=tuple(mark.for_student() for mark in result.marks))
         output = [summary(result), *(() if result.passed else failure_details(result))]
     if not is_final:
         output.append(_NOT_REPEATED)
