@@ -3,6 +3,7 @@ cat > script <<'END'
 joinServer 0
 joinServer 1
 joinClient 5 0
+put 5 colour red
 killServer 1
 killServer 1
 joinServer 0
