@@ -96,8 +96,6 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
                 if printed := _wrapped(map(without_paths, _printed(answer))):
                     output[answer.line] = printed
     timeline = build_timeline(read_run(trace)) if is_traced else None
-    for event in timeline.events if timeline else ():
-        event.text = without_paths(event.text)
     verdict = format_verdict("the script", *check_with_excerpt(history))
     verdict = _with_script_lines(verdict, history, script)
     return LessonRun(path.stem, script, output, timeline, without_paths(verdict))
