@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import pytest
+from pathlib import Path
 
 from rpc.tracing import read_run
-from tools.dev.driver import ROOT
+from tools.dev.driver import run
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 
@@ -38,15 +38,11 @@ def test_marked_events_are_narrated(sessions: RunTimeline) -> None:
     assert all(bool(event.narration) == (event.kind not in calls) for event in sessions.events)
 
 
-@pytest.mark.parametrize("release", ["4b365c3", "914c0bb"])
-def test_only_the_clocks_say_replaced(release: str) -> None:
-    """These releases dropped the loser of two concurrent writes, which the winner has not replaced."""
-    timeline = build_timeline(read_run(ROOT / "tests" / "promises" / "stored" / release / "trace"))
-    concurrent = [
-        timeline.events[arrival.event].narration
-        for write in timeline.writes
-        for arrival in write.arrivals
-        if arrival.won and arrival.held is not None and write.is_concurrent_with(timeline.writes[arrival.held])
-    ]
-    assert concurrent
-    assert not [sentence for sentence in concurrent if "replacing" in sentence]
+def test_only_the_clocks_say_replaced(tmp_path: Path) -> None:
+    """Release 0.4.0 dropped the loser of two concurrent writes, which the winner has not replaced."""
+    script = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k a\nput 6 k b\nstabilize\n"
+    run(script, "--gossip-interval=0", f"--trace={tmp_path}")
+    traces = read_run(tmp_path)
+    next(event for event in traces["master"] if event.name == "run").details["version"] = "0.4.0"
+    sentence = "Server 0 receives k = b from server 1, which is concurrent with a and wins by its timestamp."
+    assert sentence in [event.narration for event in build_timeline(traces).events]
