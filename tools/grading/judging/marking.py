@@ -26,6 +26,8 @@ NOTHING = "(nothing)"
 """How an answer without lines is shown."""
 
 MAX_KEPT_ANSWERS = 60
+"""How many answers a mark keeps for the diagram."""
+
 _MAX_KEPT_LENGTH = 2_000
 _MAX_ALTERNATIVES = 3
 _MAX_SENTENCES = 6

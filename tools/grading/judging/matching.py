@@ -256,19 +256,11 @@ class _Aligner:
         """Let each answer end where *guess* says. Where it can't, take the end that promises the lowest cost."""
         spans, read, spent, states, total = self._start
         for number in range(len(self._questions)):
-            wanted = next(guess, None)
-            *_, end, cost, states, lines = min(
-                (
-                    end != wanted,
-                    cost + self._least_loss(number + 1, end) * self._line_cost,
-                    -end,
-                    end,
-                    cost,
-                    after,
-                    size,
-                )
-                for end, cost, after, size in self._answers(number, read, states, math.inf)
-            )
+            wanted = next(guess, -1)
+            answers = {end: rest for end, *rest in self._answers(number, read, states, math.inf)}
+            bounds = {end: answers[end][0] + self._least_loss(number + 1, end) * self._line_cost for end in answers}
+            end = wanted if wanted in answers else min(reversed(bounds), key=bounds.__getitem__)
+            cost, states, lines = answers[end]
             spans, read, spent, total = (spans, (read, end)), end, spent + cost, total + lines
         return _Alignment(spans, read, spent + (len(self._printed) - read) * self._line_cost, states, total)
 

@@ -124,11 +124,8 @@ class _OutputReader:
             if position in values and values[position] not in self._case.values:
                 return self._value_problem(position, values[position])
             if line in noise and resemble_answers(self._case, [line]):
-                answered = len(
-                    Divisions(
-                        self._case, self._output.answers[: bisect_left(positions, position)], self._output.cut_off
-                    ).ends
-                )
+                earlier = self._output.answers[: bisect_left(positions, position)]
+                answered = len(Divisions(self._case, earlier, self._output.cut_off).ends)
                 is_missing = answered < len(self._case.questions)
                 return self._missing_answer(answered, position) if is_missing else self._noise_problem(line)
         return None
