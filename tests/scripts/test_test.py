@@ -72,7 +72,7 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
     program(tmp_path, "AlwaysErrDep.stabilize = lambda self: 1 / 0\nmain(AlwaysErrDep())")
     output = search(tmp_path, *OWN_SUITE, "--scripts", "2")
     assert "Availability violated" in output and "ZeroDivisionError" in output
-    assert (tmp_path / "failures" / "crash.txt").read_text() == "joinServer 0\nstabilize\n"
+    assert (tmp_path / "failures" / "crash.txt").read_text() == "joinServer 0\njoinClient 5 0\nstabilize\nget 5 x\n"
 
 
 @pytest.mark.long
@@ -193,7 +193,7 @@ def test_advice_for_too_many_outputs(tmp_path: Path, files: dict[str, str], endi
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("end", "status"), [("", 0), ("1 / 0", 1)])
+@pytest.mark.parametrize(("end", "status"), [("", 0), ("os.kill(os.getpid(), 9)", 1)])
 def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: int) -> None:
     program(tmp_path, f"import os\nos.system('sleep 600 &')\nmain(Plain())\n{end}")
     output = search(tmp_path, *OWN_SUITE, "--shrink-time", "0", status=status)
@@ -210,7 +210,7 @@ def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: 
     ],
 )
 def test_old_server_holds_the_port(tmp_path: Path, flags: str, message: str, hint: str) -> None:
-    """With -E, Python doesn't report its ports, like another language. Without a get, the failure is a crash."""
+    """With -E, Python doesn't report its ports, like another language. Without an answer, the failure is a crash."""
     master = f"""\
 import os, socket, sys
 try:
@@ -220,7 +220,7 @@ except OSError as error:
 print("a:b") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(script))
 """
     wrong = "joinServer 0\njoinClient 5 0\nget 5 a\nput 5 a b\n"
-    hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": "joinServer 0\n"})
+    hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": wrong.replace("get 5 a", "get 5 b")})
     server = (
         "import socket, subprocess, sys\nwith socket.create_server(('127.0.0.1', 7311)): subprocess.run(sys.argv[1:])"
     )

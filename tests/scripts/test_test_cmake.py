@@ -51,14 +51,6 @@ include_directories("${answer_SOURCE_DIR}")
 """
 
 
-@pytest.fixture(params=["namespaces", "no-namespaces"])
-def mode(request: pytest.FixtureRequest) -> list[str]:
-    if request.param == "namespaces":
-        require_namespaces()
-        return []
-    return ["--no-namespaces"]
-
-
 def built(folder: Path, by_hand: str, changes: dict[str, str] | None = None) -> Path:
     project = hand_in(folder, PROJECT | (changes or {}))
     subprocess.run(by_hand, shell=True, cwd=project, check=True, timeout=LIMIT_SECONDS)

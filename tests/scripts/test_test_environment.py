@@ -21,14 +21,6 @@ from tools.grading.intake.interpreters import shell_command
 OPTIONS = ["--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
 
 
-@pytest.fixture(params=["namespaces", "no-namespaces"])
-def mode(request: pytest.FixtureRequest) -> list[str]:
-    if request.param == "namespaces":
-        require_namespaces()
-        return []
-    return ["--no-namespaces"]
-
-
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
     """A folder with a suite of two tests, and a store that passes them and the smoke test."""

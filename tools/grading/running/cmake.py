@@ -46,7 +46,8 @@ def external_downloads(cache: Path, project: Path) -> list[str]:
     for file in map(Path, _regular_files(project)):
         if record := _DOWNLOAD_RECORD.fullmatch(file.name):
             name, is_fetched = record[1], record[2] or record[1] in fetched
-            if name in is_inside if is_fetched else file.is_relative_to(cache.parent):
+            is_ours = (name in is_inside) if is_fetched else file.is_relative_to(cache.parent)
+            if is_ours:
                 for folder in re.findall(r"(?m)^source_dir=(.*)", os.fsdecode(file.read_bytes())):
                     is_inside[name] = Path(os.path.realpath(folder)).is_relative_to(project)
     return sorted(name for name, inside in is_inside.items() if not inside)

@@ -95,8 +95,7 @@ class _PrivateRoot:
     def hide(self, path: str) -> None:
         """Cover a folder or a file with an empty one."""
         if os.path.isdir(path):
-            with suppress(FileNotFoundError, PermissionError):  # It was just removed, or can't be reached anyway.
-                mount(self._new_folder(0o1777), self._mount_point(path), flags=MS_BIND)
+            mount(self._new_folder(0o1777), self._mount_point(path), flags=MS_BIND)
             self.shared = {shared for shared in self.shared if not Path(shared).is_relative_to(path)}
         else:
             self.replace_file(path, b"")

@@ -16,6 +16,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -37,6 +38,9 @@ from tools.grading.running.view import covering_paths
 from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspace
 
 __all__ = ["ROOT", "Job", "Workers"]
+
+_PARENT_EXIT_SECONDS = 5.0
+"""How long a worker waits for its parent to be gone. A dying process closes its sockets before that."""
 
 _STOP_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
 
@@ -301,6 +305,9 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
             while os.getppid() == parent:
                 watch.reset()
                 connection.sendall(_RESULT + pickle.dumps(workspace.run(pickle.load(stream))))
+        until = time.monotonic() + _PARENT_EXIT_SECONDS
+        while os.getppid() == parent and time.monotonic() < until:
+            time.sleep(0.01)
     except BaseException:
         traceback.print_exc()
         shut_down(status=1)

@@ -1,7 +1,7 @@
 """The folder and the environment in which a worker runs its jobs. Each job gets them afresh.
 
 PID/submission/    a copy of the submission
-PID/.tmp/          TMPDIR, and HOME in `grade`
+PID/.tmp/          TMPDIR, and HOME in `grade`; in `test` with namespaces, a link into the project
 PID/.python/       PYTHONPATH, with a sitecustomize.py
 PID/.ports/        the ports that Python programs bind, if runs share the network
 PID/.home/         HOME in `test`, with links to the files of the real one, unless an overlay protects that

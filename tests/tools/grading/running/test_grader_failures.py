@@ -213,7 +213,7 @@ def test_no_signal_or_status_looks_like_a_bug(target: str) -> None:
     ("file", "line"),
     [
         ("intake/submissions.py", "    program, *arguments = submission.command"),
-        ("judging/marking.py", "    result = check(case, run)"),
+        ("judging/marking.py", "    advice = [run.hint] if run.hint else []"),
         ("results/reporters.py", "    repeated = repeated_errors(result.cases)\n    for"),
     ],
     ids=["intake", "marking", "results"],

@@ -150,4 +150,4 @@ def test_unknown_port_is_waited_for(tests: Path, tmp_path: Path) -> None:
 def test_failed_bind_without_old_connections_is_not_repeated(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho 'bind: Address already in use' >&2; exit 1\n"})
     done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=own_network())
-    assert "ann: 0 of 3" in done.stdout and not done.stderr
+    assert "ann: no mark" in done.stdout and "note:" not in done.stderr
