@@ -67,7 +67,7 @@ def test_non_utf8_script_name(tmp_path: Path) -> None:
     (tmp_path / "\udcff.txt").write_text("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n")
     timeline, printed, errors = traced("", tmp_path / "trace", str(tmp_path / "\udcff.txt"))
     assert (printed, errors) == (["k:v"], [])
-    assert timeline.scripts == [str(tmp_path / "\udcff.txt")]
+    assert timeline.scripts == ["\udcff.txt"]
 
 
 @pytest.mark.long
