@@ -72,7 +72,6 @@ def test_full_disk_affects_only_the_large_submission(tests: Path, tmp_path: Path
     assert (ann["problem"], ann["tests"], bob["score"]) == (disk_is_full(tmp_path), [], 3)
 
 
-@pytest.mark.long
 def test_gradebook_cell_is_unchanged(tests: Path, tmp_path: Path) -> None:
     export = "Student,ID,Store (7)\nPoints Possible,,3\nAnn,101,\n"
     path = hand_in(tmp_path, {**TOO_LARGE["working copy"][1], "class.csv": export}) / "class.csv"
