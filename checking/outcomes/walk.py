@@ -3,6 +3,9 @@
 A walk goes through a script, and keeps the reachable states for each prefix of the output. Listing stops as soon as the
 list is known to be incomplete, because there are too many prefixes or the steps have run out. A few prefixes are then
 completed as examples. That needs no search: a run can always continue without further gossip.
+
+The states can outgrow the limit long before the prefixes do. A *scout* then goes ahead with only one state per prefix.
+It finds only some outputs, but if those are already too many, the other states needn't be followed.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ from __future__ import annotations
 import io
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import copy
 from functools import lru_cache, partial
 from itertools import pairwise
 from typing import NamedTuple
@@ -43,7 +47,12 @@ class Outputs(NamedTuple):
 def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
     """Return all outputs, or some examples if there are more than *limit* or the *steps* run out."""
     walk = _Walk(scenario, Budget(steps))
+    has_scouted = False
     while step := walk.run_to_open_step():
+        if not has_scouted and walk.count_states() > limit:
+            has_scouted = True
+            if (found := walk.scout(limit)).at_least > limit:
+                return found
         if not walk.branch(step, limit):
             return walk.examples()
     outputs = walk.outputs()
@@ -134,6 +143,17 @@ class _Walk:
         self._finish_step(after)
         return is_complete
 
+    def scout(self, limit: int) -> Outputs:
+        """Branch a copy of this walk to the end, with only the simplest state of each prefix. Return its examples."""
+        scout = copy(self)
+        scout._common, scout._search = [*self._common], copy(self._search)
+        scout._search.budget = Budget(self._budget.left / 4)
+        while step := scout.run_to_open_step():
+            scout._frontier = {printed: {_simplest(states): None} for printed, states in scout._frontier.items()}
+            if not scout.branch(step, limit):
+                break
+        return scout.examples()
+
     def execute(self, step: Get | Print) -> None:
         """Execute an open step in every way. Raises BudgetExhaustedError, and has then changed nothing."""
         after: _Frontier = {}
@@ -183,6 +203,10 @@ class _Walk:
         return state if isinstance(step, Print) else self._search.advance(state, step)
 
     # -- queries -------------------------------------------------------------------------------------------
+
+    def count_states(self) -> int:
+        """Count the states of all prefixes."""
+        return sum(map(len, self._frontier.values()))
 
     def _is_wanted(self, printed: Lines) -> bool:
         start = len(self._common)

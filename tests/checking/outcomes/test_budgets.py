@@ -8,6 +8,7 @@ import pytest
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, page, text
+from tools.workload import Workload, WorkloadPlan
 from checking.outcomes.schedules import play
 
 SCRIPTS_PER_SEED = 10
@@ -153,3 +154,10 @@ def test_work_for_one_key_grows_linearly(readers):
     (few, _), (many, found) = calls(script(500)), calls(script(2000))
     assert found.at_least > 1000
     assert many <= 4 * few
+
+
+@pytest.mark.long
+def test_many_states_do_not_keep_the_search_from_its_limit():
+    plan = WorkloadPlan(operations=200, keys=20, servers=4, clients=4, seed=3, stabilize_every=50, partition_every=70)
+    script = "\n".join(Workload(plan._replace(move_every=40, kill_every=150)).lines())
+    assert outcomes(script.encode()).at_least > 1000
