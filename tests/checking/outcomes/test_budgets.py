@@ -1,5 +1,6 @@
 """Whichever budget runs out, the analysis ends with a true result. `--seeds 600` tries 6,000 scripts."""
 
+import argparse
 import cProfile
 from itertools import combinations
 from random import Random
@@ -8,8 +9,9 @@ import pytest
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, page, text
-from tools.workload import Workload, WorkloadPlan
 from checking.outcomes.schedules import play
+from scripts.generate import add_options
+from tools.workload import Workload, WorkloadPlan
 
 SCRIPTS_PER_SEED = 10
 
@@ -158,6 +160,8 @@ def test_work_for_one_key_grows_linearly(readers):
 
 @pytest.mark.long
 def test_many_states_do_not_keep_the_search_from_its_limit():
-    plan = WorkloadPlan(operations=200, keys=20, servers=4, clients=4, seed=3, stabilize_every=50, partition_every=70)
-    script = "\n".join(Workload(plan._replace(move_every=40, kill_every=150)).lines())
+    options = "--operations 200 --keys 20 --servers 4 --clients 4 --seed 3"
+    faults = "--stabilize-every 50 --partition-every 70 --move-every 40 --kill-every 150"
+    add_options(parser := argparse.ArgumentParser())
+    script = "\n".join(Workload(WorkloadPlan(**vars(parser.parse_args(f"{options} {faults}".split())))).lines())
     assert outcomes(script.encode()).at_least > 1000
