@@ -81,6 +81,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from support.grades import require_namespaces
 
 pytestmark = pytest.mark.long
 
@@ -110,6 +111,8 @@ def test_output_is_unchanged(program: Path, checkout: Path, tmp_path: Path) -> N
     """Each program runs in its own directory, which is also its HOME."""
     if program.name == "hosts.sh":
         pytest.importorskip("cryptography", reason="needs the packages of the extra `cluster`")
+    if "--submissions" in program.read_text("utf-8"):
+        require_namespaces()
     environment = {
         "DAADKVS": str(checkout),
         "HOME": str(tmp_path),
