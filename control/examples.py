@@ -19,5 +19,6 @@ def example_names() -> list[str]:
 
 def script_path(name: str) -> str:
     """Return the path of an example if *name* is its short name and no file has it. Return any other name as it is."""
+    example = os.path.join(EXAMPLES, name + SCRIPT_ENDING)
     is_file = os.path.lexists(name) and not os.path.isdir(name)
-    return name if is_file or name not in example_names() else os.path.join(EXAMPLES, name + SCRIPT_ENDING)
+    return example if os.sep not in name and not is_file and os.path.isfile(example) else name
