@@ -241,7 +241,7 @@ BROKEN_RULES = {
     "gossip": (MOVE, "k:ERR_DEP\n", "no_other_output", "one possible output"),
     "extension": (START + "shapeConnection 5 0 1ms\n", "", "exactly_the_nine", "nine standard commands"),
     "own command": (START + "mine\n", "", "exactly_the_nine or no_other_output", "nine standard commands"),
-    "space": (START + "put 5 k v \n", "", "bundled_suites", "grader"),
+    "ambiguous": (START + "put 5 k:1 a\nput 5 k 1:b\nget 5 k\n", "k:1:b\n", "full_marks", "grader"),
     "header": (f"#: timeout = soon\n{START}get 5 k\n", "k:ERR_KEY\n", "full_marks", "grader"),
 }
 

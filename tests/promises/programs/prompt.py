@@ -55,7 +55,7 @@ status = re.sub(r" +", " ", re.sub(r"(up +)\d+", r"\1PID", status))
 status = status.replace("\n partitions", " partitions")  # a long row is wrapped
 # What a server believes that it reaches may be outdated at any moment, as the page says.
 print(re.sub(r" [-, \d]+( \(outdated\))?(?= up to date| missing)", " BELIEF", status))
-words = {line.split()[0] for line in ask("help").splitlines() if line[0] != " "}
+words = {word for line in ask("help").splitlines() if line[0] != " " for word in line.split("  ")[0].split()}
 listed = ("help", "why", "run", "step", "report", "status", "exit", "quit", "joinServer", "put", "get", "stabilize")
 print("help leaves out:", *(word for word in listed if word not in words))
 for word in ("put", "guarantees"):
