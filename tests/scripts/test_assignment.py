@@ -27,7 +27,7 @@ from tools.grading.judging.marking import mark
 from tools.grading.judging.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
 from tools.grading.judging.suite import ASSIGNMENT, read_settings, read_suite
 from tools.grading.results.scoring import CaseResult, total_points
-from tools.grading.wrong_stores import Bug, detects
+from tools.grading.wrong_stores import Bug, detector
 
 
 def assignment(folder: Path, *options: str) -> Sequence[Case]:
@@ -52,7 +52,8 @@ def test_every_bug_loses_points(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_every_wrong_store_loses_points(tmp_path: Path) -> None:
     cases = [case for case in assignment(tmp_path) if case.settings.check == "guarantees"]
-    assert [bug for bug in Bug if not any(detects(case, bug) for case in cases)] == []
+    detectors = [*map(detector, cases)]
+    assert [bug for bug in Bug if not any(detects(bug) for detects in detectors)] == []
 
 
 @pytest.mark.long

@@ -26,7 +26,7 @@ from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_V
 from tools.grading.judging.settings import GENERATED_TAG, CaseSettings, parse_settings
 from tools.grading.judging.suite import FILE, make_case
 from tools.grading.short_scripts import partitioned_scripts
-from tools.grading.wrong_stores import Bug, detects
+from tools.grading.wrong_stores import Bug, detector
 
 MAX_HIDDEN_TESTS = 1_000
 
@@ -100,8 +100,9 @@ def _candidates(scripts: Iterator[Commands], settings: CaseSettings) -> Iterator
     for commands in scripts:
         script = tuple(map(_in_plain_order, commands))
         case = make_case("hidden", [command.line for command in script], settings)
-        if detects(case, Bug.ONE_DICT):
-            yield _Candidate(script, tuple(bug for bug in Bug if bug is Bug.ONE_DICT or detects(case, bug)))
+        detects = detector(case)
+        if detects(Bug.ONE_DICT):
+            yield _Candidate(script, tuple(filter(detects, Bug)))
 
 
 # -- incidental freedoms ------------------------------------------------------------------------------------

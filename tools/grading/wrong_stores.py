@@ -7,8 +7,9 @@ server, which is rarer if writes spread at once. So each bug is tried in two opp
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum, auto
+from functools import cache
 from typing import NamedTuple, assert_never
 
 from formats.commands import Command
@@ -45,13 +46,15 @@ class Bug(Enum):
     """A server stores a write under the id of its sender, not of the server that accepted it."""
 
 
-def detects(case: Case, bug: Bug) -> bool:
-    """Check whether a store with this bug violates the case's guarantees in both designs."""
-    for is_eager in (True, False):
-        output = _Store(bug, is_eager).run(case)
-        if output == _Store(None, is_eager).run(case) or not check_output(case, ParsedOutput(case, output)).violations:
-            return False
-    return True
+def detector(case: Case) -> Callable[[Bug], bool]:
+    """Return a function that checks whether a store with some bug violates the case's guarantees in both designs."""
+    correct = {is_eager: _Store(None, is_eager).run(case) for is_eager in (True, False)}
+
+    @cache  # many bugs cause the same output
+    def is_wrong(output: bytes) -> bool:
+        return output not in correct.values() and bool(check_output(case, ParsedOutput(case, output)).violations)
+
+    return lambda bug: all(is_wrong(_Store(bug, is_eager).run(case)) for is_eager in correct)
 
 
 class _Version(NamedTuple):

@@ -14,7 +14,7 @@ from tools.grading.bug_search.shrinker import shrink
 from tools.grading.judging.marking import check_guarantees
 from tools.grading.judging.script_rules import first_problem
 from tools.grading.short_scripts import short_scripts
-from tools.grading.wrong_stores import Bug, detects
+from tools.grading.wrong_stores import Bug, detector
 
 
 def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
@@ -49,7 +49,8 @@ def test_bug_is_found_with_other_seeds(bug: type[Plain]) -> None:
 @pytest.mark.long
 def test_every_wrong_store_fails_often() -> None:
     cases = [guarantee_case(script) for script in islice(short_scripts(0), 500)]
-    shares = {bug: sum(detects(case, bug) for case in cases) / len(cases) for bug in Bug}
+    detectors = [*map(detector, cases)]
+    shares = {bug: sum(detects(bug) for detects in detectors) / len(cases) for bug in Bug}
     assert min(shares.values()) >= 0.01 and shares[Bug.SESSION_IGNORES_TIE_BREAK] >= 0.1, shares
 
 
