@@ -141,9 +141,10 @@ def bracketed_paste(fd: int, resumed: Callable[[], None]) -> Iterator[None]:
 
     def leave(signum: int, _: object) -> None:
         draw(fd, PASTE_OFF)
-        signal.signal(signum, signal.SIG_DFL)
-        signal.raise_signal(signum)
-        signal.signal(signum, leave)
+        with _restoring_mode():  # the shell resets it, and the marks would be echoed
+            signal.signal(signum, signal.SIG_DFL)
+            signal.raise_signal(signum)
+            signal.signal(signum, leave)
         draw(fd, PASTE_ON)
         resumed()
 
@@ -157,3 +158,15 @@ def bracketed_paste(fd: int, resumed: Callable[[], None]) -> Iterator[None]:
         draw(fd, PASTE_OFF)
         for signum in signals:
             signal.signal(signum, signal.SIG_DFL)
+
+
+@contextmanager
+def _restoring_mode() -> Iterator[None]:
+    """Restore the terminal's mode after this block, unless the terminal is gone or belongs to another job."""
+    saved = None
+    with suppress(termios.error):
+        saved = termios.tcgetattr(0)
+    yield
+    if saved is not None and is_in_foreground(0):
+        with suppress(termios.error):
+            termios.tcsetattr(0, termios.TCSADRAIN, saved)

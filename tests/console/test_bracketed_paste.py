@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import os
+import shlex
+import shutil
 import signal
+import termios
+import tty
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support.terminal import DUMB, Terminal, freeze, paste, start_cluster
+from support.terminal import CTRL_C, CTRL_Z, DUMB, Terminal, freeze, paste, start_cluster
 
-from tools.dev.driver import wait_until
+from tools.dev.driver import command, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -79,3 +83,21 @@ def test_long_line_is_entered_whole(tmp_path, wrap):
             pool.submit(terminal.type, keys)
             assert terminal.end() == 0
     assert (tmp_path / "out").read_text("utf-8") == f"k:{value}\n"
+
+
+@pytest.mark.skipif(not shutil.which("bash"), reason="needs bash")
+def test_fg_turns_the_echo_off_again(tmp_path):
+    """The shell turns it on at Ctrl-Z, and it would show the marks of a paste."""
+    with Terminal(tmp_path, program=["bash", "--norc", "--noediting"], environment={"PS1": "shell$ "}) as terminal:
+        terminal.type(shlex.join(command()) + "\r")
+        for line in ("joinServer 0", "joinClient 5 0", "shapeConnection 5 0 60s"):
+            terminal.do(line)
+        terminal.type("get 5 k\r")
+        terminal.until_shown("Ctrl-C gives up")
+        terminal.type(CTRL_Z)
+        terminal.until(lambda: terminal.line.startswith("shell$"), "the shell")
+        terminal.type("fg; exit\r")
+        terminal.until(lambda: "fg; exit" in "".join(terminal.lines[:-1]) and brackets(terminal), "the master")
+        assert not termios.tcgetattr(terminal.fd)[tty.LFLAG] & termios.ECHO
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
