@@ -88,7 +88,7 @@ def open_output(path: AnyPath, flags: int) -> int:
     Opening the file again would empty it.
     """
     if identity := _identity(path):
-        for fd in map(int, os.listdir("/dev/fd")):
+        for fd in _descriptors():
             with suppress(OSError):  # such as the descriptor that has listed the others
                 is_writable = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
                 if _identity(fd) == identity and is_writable and os.get_inheritable(fd):
@@ -133,6 +133,13 @@ def holds_script(path: AnyPath) -> bool:
     # Histories and the output of --json also name commands in "f", but each of their objects has a "type".
     is_command = [bool(command.match(line)) and not re.match(rb'\{.*"type"', line) for line in sample]
     return bool(sample) and (is_command[0] or 2 * sum(is_command) > len(sample))
+
+
+def _descriptors() -> Iterable[int]:
+    """List the open descriptors, or only stdout and stderr in a sandbox without /dev/fd."""
+    with suppress(OSError):
+        return map(int, os.listdir("/dev/fd"))
+    return 1, 2
 
 
 def _sample(path: AnyPath) -> bytes:

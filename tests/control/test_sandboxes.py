@@ -22,3 +22,6 @@ def test_without_dev_fd(tmp_path: Path) -> None:
     if not shutil.which("unshare") or subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode:
         pytest.skip("mount namespaces are not available")
     assert run("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n", prefix=prefix) == (b"k:v\n", "", 0)
+    (history := tmp_path / "history").write_text("an earlier one\n")
+    assert run("joinServer 0\n", f"--history={history}", prefix=prefix) == (b"", "", 0)
+    assert history.read_text().startswith('{"history"')
