@@ -29,7 +29,7 @@ IN_VENV := .venv/bin/python -E
 INSTALL := PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes
 
 # A stamp is a copy of the requirements file that was installed. It is stale if that has changed, or a package is gone.
-INSTALLED := $(shell { .venv/bin/python -I tools/dev/installed.py requirements.txt requirements-dev.txt; } 2>/dev/null || true)
+INSTALLED := $(shell { .venv/bin/python -I scripts/dev/installed.py requirements.txt requirements-dev.txt; } 2>/dev/null || true)
 if_stale = $(if $(filter $1,$(INSTALLED)),$(shell cmp -s $1 $2 || echo stale),stale)
 
 commands: master daadkvs
@@ -54,7 +54,7 @@ test: .venv/dev
 	@eval "set -- $$words" && $(IN_VENV) -m pytest -n 4 --dist worksteal "$$@"
 
 coverage: .venv/dev
-	@cp tools/dev/coverage_plugin.py "$$($(IN_VENV) -c 'import site; print(site.getsitepackages()[0])')/daadkvs_coverage.py"
+	@cp scripts/dev/coverage_plugin.py "$$($(IN_VENV) -c 'import site; print(site.getsitepackages()[0])')/daadkvs_coverage.py"
 	@rm -rf .coverage
 	-@eval "set -- $$words" && $(IN_VENV) -m coverage run -m pytest -n 4 --dist worksteal "$$@"
 	@$(IN_VENV) -m coverage combine --quiet

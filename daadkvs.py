@@ -529,11 +529,11 @@ _LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u2
 
 
 def _clean(script: bytes) -> bytes:
-    """Return a script in clean form (formats/text.py). Raises DaadkvsError.
+    """Return a script in clean form (base/system/text.py). Raises DaadkvsError.
 
     The master can't decode it, because it sees all scripts of a run as one input.
     """
-    text_formats = _load_module("formats", "text.py")
+    text_formats = _load_module("base", "system", "text.py")
     try:
         return bytes(text_formats.clean(script))
     except text_formats.NotTextError as error:
@@ -630,13 +630,13 @@ def _program(*path: str) -> list[str]:
     venv_python = os.path.join(_HERE, ".venv", "bin", "python")
     use_venv = _APP == _HERE and os.access(venv_python, os.X_OK) and os.path.exists(f"{_HERE}/.venv/ready")
     if use_venv:
-        environment = _load_module("console", "environment.py")
+        environment = _load_module("base", "environment.py")
         use_venv = environment.venv_has(environment.PACKAGES)
     return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
 
 
 def _child_environment() -> dict[str, str]:
-    """Return our variables, and one that tells a program that the API has started it (console/command_line.py)."""
+    """Return our variables, and one that tells a program that the API has started it (see command_line.py)."""
     return {**os.environ, "DAADKVS_FOR_API": "1"}
 
 

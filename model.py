@@ -1,7 +1,8 @@
 """One replica of the store: puts, gets, conflicts and anti-entropy.
 
 This module does no I/O and no locking. vector_clock.py defines replica, dot, vector clock and context.
-protocol/gossip.py decides who pulls from whom, and when. A replica knows nothing of sessions (protocol/session.py).
+node/protocol/gossip.py decides who pulls from whom, and when. A replica knows nothing of sessions
+(node/protocol/session.py).
 
 Theory of operation
 -------------------
@@ -50,9 +51,9 @@ from copy import copy
 from itertools import chain
 from typing import NamedTuple
 
-from formats import output
-from formats.delta import Delta, Format1Delta, pack_delta, take_chunk, unpack_delta
-from formats.messages import Operation, Reply, Write, in_chunks, total_size
+from base.formats import output
+from base.formats.delta import Delta, Format1Delta, pack_delta, take_chunk, unpack_delta
+from base.formats.messages import Operation, Reply, Write, in_chunks, total_size
 from vector_clock import (
     CausalOrder,
     Context,

@@ -1,6 +1,6 @@
 r"""The network topology: which servers are linked, and which neighbours each one gossips with.
 
-This module does no I/O. protocol/gossip_timer.py decides when to gossip.
+This module does no I/O. node/protocol/gossip_timer.py decides when to gossip.
 
 The membership table
 --------------------
@@ -52,7 +52,8 @@ For example, in a full mesh of five servers, if a server could have only two chi
 
 So if any one server or link fails, the overlay still connects all servers that the remaining links connect.
 
-Copies may be stale, and their overlays may disagree. protocol/gossip.py has the rules that make gossip converge anyway.
+Copies may be stale, and their overlays may disagree. node/protocol/gossip.py has the rules that make gossip converge
+anyway.
 """
 
 from __future__ import annotations

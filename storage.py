@@ -1,7 +1,7 @@
 """One replica's data on disk: a write-ahead log, snapshots, compaction and crash recovery.
 
-`Storage` recovers a server's folder and appends to its log. `Generations` compacts it. The records (formats/wal.py)
-hold deltas, which only the model interprets.
+`Storage` recovers a server's folder and appends to its log. `Generations` compacts it. The records
+(base/formats/wal.py) hold deltas, which only the model interprets.
 
 Files
 -----
@@ -112,19 +112,8 @@ from typing import NamedTuple, Protocol
 
 import msgpack
 
-from formats.delta import largest_timestamp_in
-from formats.files import (
-    IN_USE_REMEDY,
-    FolderLock,
-    Lock,
-    check_owner,
-    has_free_space,
-    make_folder,
-    remove,
-    sync_folder,
-    sync_path,
-)
-from formats.wal import (
+from base.formats.delta import largest_timestamp_in
+from base.formats.wal import (
     BLOCK_BYTES,
     Progress,
     RecordFile,
@@ -137,6 +126,17 @@ from formats.wal import (
     file_header,
     printable,
     timestamp_body,
+)
+from base.system.files import (
+    IN_USE_REMEDY,
+    FolderLock,
+    Lock,
+    check_owner,
+    has_free_space,
+    make_folder,
+    remove,
+    sync_folder,
+    sync_path,
 )
 
 SYNC_SECONDS = 1.0

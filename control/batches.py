@@ -1,4 +1,4 @@
-"""The master's side of batches: their routes, their timestamps and their calls. protocol/batch.py has the logic."""
+"""The master's side of batches: their routes, timestamps and calls. node/protocol/batch.py has the logic."""
 
 from __future__ import annotations
 
@@ -7,18 +7,19 @@ from contextlib import suppress
 
 import msgpack
 
+from base.diagnostics import tracing
+from base.formats.limits import BATCH_TIMEOUTS
+from base.formats.wal import StorageError
+from base.rpc import transport
 from control import trace_events
 from control.concurrent_calls import CallResults, await_answers, send
 from control.discarded_batches import DiscardedBatches
 from control.hybrid_clock import HybridClock
+from control.language.script_reader import ScriptStep
 from control.membership import Membership, State
-from control.script_reader import ScriptStep
 from control.settings import Settings
 from control.supervisor import Supervisor
-from formats.limits import BATCH_TIMEOUTS
-from formats.wal import StorageError
-from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route
-from rpc import tracing, transport
+from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route
 
 
 class Batches:
@@ -102,7 +103,7 @@ class Batches:
 
 
 class BatchCalls:
-    """The master's calls for one batch. `protocol.batch` documents each method.
+    """The master's calls for one batch. `node.protocol.batch` documents each method.
 
     A process that fails is killed here, but reported by a later command, as it would be without batches.
     """

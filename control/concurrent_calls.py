@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from rpc import transport
-from rpc.deadline import Deadline
-from rpc.fair_deadline import CallDeadline
+from base.rpc import transport
+from base.rpc.fair_deadline import CallDeadline
+from base.system.deadline import Deadline
 
 Call = tuple[transport.Remote, str, *tuple[Any, ...]]
 """A connection, a method name and the arguments."""

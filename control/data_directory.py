@@ -36,8 +36,8 @@ from pathlib import Path
 from random import randrange
 from urllib.parse import quote, unquote
 
-from formats.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
-from formats.wal import MAGIC, StorageError
+from base.formats.wal import MAGIC, StorageError
+from base.system.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
 from storage import largest_timestamp
 
 LARGEST_CLOCK = 1 << 60

@@ -18,10 +18,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from base.formats.validation import MAX_NUMBER
+from base.formats.wal import StorageError
+from base.system.files import open_file, remove, sync, sync_folder, trusted_owners
 from control.data_directory import DataDirectory
-from formats.files import open_file, remove, sync, sync_folder, trusted_owners
-from formats.validation import MAX_NUMBER
-from formats.wal import StorageError
 
 _NAME = "discarded-(0|[1-9][0-9]*)-([1-9][0-9]*)"
 

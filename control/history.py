@@ -18,10 +18,8 @@ from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any, assert_never
 
-from control.grammar import UncertainPutError
-from control.settings import Arguments, StartupError
-from formats.causes import Cause
-from formats.messages import (
+from base.formats.causes import Cause
+from base.formats.messages import (
     Command,
     CommandOutcome,
     Done,
@@ -33,8 +31,10 @@ from formats.messages import (
     Unsatisfied,
     Value,
 )
-from formats.output_paths import open_output
-from formats.text import to_text
+from base.system.text import to_text
+from control.language.grammar import UncertainPutError
+from control.output_paths import open_output
+from control.settings import Arguments, StartupError
 
 FORMAT = 1
 """The format version in the header line."""

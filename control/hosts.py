@@ -10,11 +10,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol
 
-from control.grammar import CommandError
-from control.run_directory import RunDirectory, check_length
-from formats.limits import EXIT_TIMEOUT_SECONDS
-from rpc import module_output, transport
-from rpc.spawner import ForkServer, Roles
+from base.diagnostics import module_output
+from base.formats.limits import EXIT_TIMEOUT_SECONDS
+from base.processes.run_directory import RunDirectory, check_length
+from base.processes.spawner import ForkServer, Roles
+from base.rpc import transport
+from control.language.grammar import CommandError
 from storage import cut_batch, folder_of, holds_store
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from base.formats.limits import MAX_VALUE, PROBE_SECONDS
+from base.formats.messages import EMPTY_CONTEXT, ServerChanges, SessionState, unpack_brief, unpack_context
+from base.rpc import transport
+from base.system.deadline import Deadline
 from control.concurrent_calls import gather, send_if_room
-from control.grammar import CommandError
+from control.language.grammar import CommandError
 from control.membership import Membership, Overview
 from control.supervisor import Supervisor
-from formats.limits import MAX_VALUE, PROBE_SECONDS
-from formats.messages import EMPTY_CONTEXT, ServerChanges, SessionState, unpack_brief, unpack_context
-from rpc import transport
-from rpc.deadline import Deadline
 from vector_clock import VectorClock
 
 

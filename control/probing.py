@@ -1,4 +1,4 @@
-"""The master's calls for a probe (rpc/probe.py). control/supervisor.py judges the results."""
+"""The master's calls for a probe (base/rpc/probe.py). control/supervisor.py judges the results."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing, suppress
 from typing import Any, NamedTuple
 
+from base.rpc import transport
 from control.concurrent_calls import await_answers, send
 from control.membership import ServerEntry
-from rpc import transport
 
 MAX_PARALLEL_HANDSHAKES = 8
 """A connection to another host begins with a TLS handshake, for which a frozen server uses up the whole timeout."""

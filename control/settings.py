@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.limits import HOST_TIMEOUT_SECONDS, SAFE_HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
-from formats.output_paths import OutputError, check_outputs
-from protocol.batch import ANSWER_BYTES
-from protocol.gossip_timer import INTERVAL_SECONDS
-from rpc import tracing
+from base.diagnostics import tracing
+from base.formats.limits import HOST_TIMEOUT_SECONDS, SAFE_HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
+from control.output_paths import OutputError, check_outputs
+from node.protocol.batch import ANSWER_BYTES
+from node.protocol.gossip_timer import INTERVAL_SECONDS
 
 ENGINE = "dask:"
 """The prefix of an --engine address."""
@@ -101,7 +101,7 @@ class Settings(NamedTuple):
     record: bool
     """Whether the run is recorded in its temporary directory."""
     shape: tuple[float, float, float]
-    """The default delay, jitter and loss of links between servers (`protocol.shaping.Shape`)."""
+    """The default delay, jitter and loss of links between servers (`node.protocol.shaping.Shape`)."""
     seed: int
     """The random seed for delays and losses."""
     batch_limit: int

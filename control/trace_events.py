@@ -1,8 +1,8 @@
 """Write and read the master's trace events about the script: `command`, `group`, `error` and `warning`.
 
 A command is stored in the syntax of `grammar.format_command`, which is lossless. Line numbers and causes are stored as
-fields (see rpc/tracing.py); releases up to 0.3.0 had them only inside messages. The readers here accept both forms, so
-that the tools never parse text.
+fields (see base/diagnostics/tracing.py); releases up to 0.3.0 had them only inside messages. The readers here accept
+both forms, so that the tools never parse text.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
-from control import grammar
-from control.script_reader import ScriptStep
-from formats.causes import Cause, read_cause
-from formats.commands import Command, is_command_name
-from rpc import tracing
+from base.diagnostics import tracing
+from base.formats.causes import Cause, read_cause
+from base.formats.commands import Command, is_command_name
+from control.language import grammar
+from control.language.script_reader import ScriptStep
 
 
 class TracedCommand(NamedTuple):

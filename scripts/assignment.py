@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -19,9 +19,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from string import Template
 
-from formats.output_paths import OutputError, check_outputs
-from scripts.shared import at_least, called, make_parser, run_main
-from scripts.stopping import deferred_signals
+from control.output_paths import OutputError, check_outputs
+from tools.cli.shared import at_least, called, make_parser, run_main
+from tools.cli.stopping import deferred_signals
 from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, private_tests
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import ASSIGNMENT, FILE, read_suite

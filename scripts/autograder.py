@@ -14,7 +14,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -23,10 +23,10 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from formats.output_paths import OutputError, UsersFileError, check_outputs, open_output
-from formats.text import printable, read_file
-from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
-from scripts.stopping import deferred_signals
+from base.system.text import printable, read_file
+from control.output_paths import OutputError, UsersFileError, check_outputs, open_output
+from tools.cli.shared import at_least, make_parser, minutes, run_main, show_progress
+from tools.cli.stopping import deferred_signals
 from tools.grading.gradescope.pack import deadline, is_unchanged, pack
 from tools.grading.gradescope.schedule import longest_run, longest_time
 from tools.grading.judging.suite import Suite, SuiteError, read_suite

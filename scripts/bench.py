@@ -30,7 +30,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -45,13 +45,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.output_paths import OutputError, check_outputs
-from scripts.shared import need, run_main
-from tools.dev.benchmarks import BENCHMARKS, profile
-from tools.dev.charts import plot
-from tools.dev.comparison import compare
-from tools.dev.measure import Row
-from tools.dev.release_comparison import compare_large_runs, compare_release, comparison_names
+from control.output_paths import OutputError, check_outputs
+from scripts.dev.benchmarks import BENCHMARKS, profile
+from scripts.dev.charts import plot
+from scripts.dev.comparison import compare
+from scripts.dev.measure import Row
+from scripts.dev.release_comparison import compare_large_runs, compare_release, comparison_names
+from tools.cli.shared import need, run_main
 
 
 def main() -> int:

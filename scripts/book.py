@@ -11,7 +11,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -24,7 +24,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from scripts.shared import need, run_main
+from tools.cli.shared import need, run_main
 
 ROOT = Path(__file__).resolve().parent.parent
 

@@ -19,7 +19,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -28,18 +28,18 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
-from scripts.shared import at_least, minutes, need, run_main, show_progress
-from tools.dev.chaos import Round, run_rounds
-from tools.dev.chaos_checker import ViolationError
-from tools.dev.lab import LabError
+from scripts.dev.chaos import Round, run_rounds
+from scripts.dev.chaos_checker import ViolationError
+from scripts.dev.lab import LabError
+from tools.cli.shared import at_least, minutes, need, run_main, show_progress
 
 
 @contextmanager
 def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
     """Yield a factory for rounds that run on the hosts of a new lab."""
     need("distributed", "requirements-cluster.txt")
-    from tools.dev.lab_chaos import ClusterRound
-    from tools.dev.lab_dask import dask_lab
+    from scripts.dev.lab_chaos import ClusterRound
+    from scripts.dev.lab_dask import dask_lab
 
     try:
         with dask_lab(["alpha", "beta", "gamma"]) as cluster:

@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, ())
 
@@ -18,7 +18,7 @@ import json
 from collections.abc import Sequence
 
 from checking.history.verdict import check_stream, format_verdict
-from scripts.shared import make_parser, run_main
+from tools.cli.shared import make_parser, run_main
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:

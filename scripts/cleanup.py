@@ -18,10 +18,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from control.cleanup import Cleanup
-from control.run_directory import search_paths
-from scripts.shared import make_parser
+from base.processes.run_directory import search_paths
 from scripts.subcommands import PROGRAMS
+from tools.cleanup import Cleanup
+from tools.cli.shared import make_parser
 from tools.grading.running.scratch import remove_abandoned
 
 

@@ -15,23 +15,25 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
 import argparse
 import time
 
-from scripts.shared import at_least, minutes, need, run_main, show_progress
+from tools.cli.shared import at_least, minutes, need, run_main, show_progress
 
 if __name__ == "__main__" and "--coverage" in sys.argv:
     need("atheris", "requirements-fuzz.txt")
     import atheris
 
-    with atheris.instrument_imports(include=["control.grammar", "control.line_reader", "control.script_reader"]):
-        import control.script_reader  # noqa: F401 - also imports control.grammar
+    with atheris.instrument_imports(
+        include=["control.language.grammar", "control.language.line_reader", "control.language.script_reader"]
+    ):
+        import control.language.script_reader  # noqa: F401 - also imports control.language.grammar
 
-from tools.dev import fuzz
+from scripts.dev import fuzz
 
 
 def main() -> int:

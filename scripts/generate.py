@@ -18,16 +18,16 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, ("msgpack",))
 
 import argparse
 from collections.abc import Sequence
 
-from console.command_line import argument_type
-from protocol.shaping import loss_of, time_of
-from scripts.shared import at_least, between, make_parser, output_gone, run_main
+from control.console.command_line import argument_type
+from node.protocol.shaping import loss_of, time_of
+from tools.cli.shared import at_least, between, make_parser, output_gone, run_main
 from tools.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 
 

@@ -15,11 +15,11 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
-from rpc import module_output
+from base.diagnostics import module_output
 
 with module_output.importing():  # this imports the store's modules, whose prints must not mix with the results
     import checking.outcomes.analysis  # noqa: F401
@@ -34,11 +34,11 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from console import signals
-from formats.output_paths import OutputError, can_write, check_outputs
-from formats.text import printable
-from rpc.process_table import HAS_PROC
-from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
+from base.system.process_table import HAS_PROC
+from base.system.text import printable
+from control.console import signals
+from control.output_paths import OutputError, can_write, check_outputs
+from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
 from tools.grading.intake.downloads import find_submissions
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.intake.roster import Roster, RosterError, read_roster
@@ -144,7 +144,7 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster |
 
     isolate, hidden = not options.no_namespaces, _confidential_paths(options, suite)
     stopped: BaseException | None = None
-    with Workers(options.jobs, isolate, options.user, "scripts.forked_masters", hidden) as workers:
+    with Workers(options.jobs, isolate, options.user, "tools.cli.forked_masters", hidden) as workers:
         if options.submissions and isolate:
             workers.require_namespaces()
         if options.submissions:

@@ -16,7 +16,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -26,16 +26,16 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from base.system.text import NotTextError, clean, read_file, read_stream
 from checking.outcomes.plan import check_line_count
-from control.examples import example_names, script_path
+from control.language.examples import example_names, script_path
+from control.output_paths import OutputError, UsersFileError, check_outputs
 from control.settings import check_trace_folder
-from formats import own_outputs
-from formats.output_paths import OutputError, UsersFileError, check_outputs
-from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
 from scripts.generate import add_options
-from scripts.shared import ROOT, make_parser, run_main
-from scripts.stopping import SignalRelay, deferred_signals
+from tools import own_outputs
+from tools.cli.shared import ROOT, make_parser, run_main
+from tools.cli.stopping import SignalRelay, deferred_signals
 from tools.report.paths import short_names
 from tools.workload import Workload, WorkloadPlan
 

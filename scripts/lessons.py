@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, ("msgpack",))
 
@@ -20,8 +20,8 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from scripts.shared import run_main
-from tools.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
+from scripts.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
+from tools.cli.shared import run_main
 
 
 def main() -> int:

@@ -5,7 +5,7 @@
     scripts/load.py --operations 50000      a shorter run
 
 Prints a table of memory, descriptors and threads over time. The key space is bounded, so these must be too. Gossip is
-off, which lets tools/dev/oracle.py predict each answer exactly.
+off, which lets scripts/dev/oracle.py predict each answer exactly.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -25,10 +25,10 @@ from collections.abc import Callable
 from random import Random
 from typing import NamedTuple
 
-from rpc import process_table
-from scripts.shared import at_least, run_main
-from tools.dev.driver import MasterProcess
-from tools.dev.oracle import Oracle, PredictionError
+from base.system import process_table
+from scripts.dev.driver import MasterProcess
+from scripts.dev.oracle import Oracle, PredictionError
+from tools.cli.shared import at_least, run_main
 
 SERVERS = tuple(range(10))
 CLIENTS = tuple(range(100, 150))

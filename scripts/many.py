@@ -5,7 +5,7 @@
     scripts/many.py -o answers A.txt B.txt           save the output as answers/A.out and answers/A.err
     scripts/many.py FOLDER -- --gossip-interval 0    pass options to every master
 
-Masters are forked to save start-up time (scripts/forked_masters.py). Each prints what `./master < SCRIPT` would.
+Masters are forked to save start-up time (tools/cli/forked_masters.py). Each prints what `./master < SCRIPT` would.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -25,12 +25,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import master
-from console.command_line import parse
-from control.examples import script_path
-from formats.output_paths import OutputError, check_outputs
-from scripts.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
-from scripts.shared import at_least, make_parser, run_main
-from scripts.stopping import SignalRelay
+from control.console.command_line import parse
+from control.language.examples import script_path
+from control.output_paths import OutputError, check_outputs
+from tools.cli.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
+from tools.cli.shared import at_least, make_parser, run_main
+from tools.cli.stopping import SignalRelay
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:

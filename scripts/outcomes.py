@@ -14,7 +14,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, ("msgpack", "rpyc"))
 
@@ -24,16 +24,16 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from base.formats.commands import UnsupportedCommandError
+from base.system.text import NotTextError, read_file, read_stream
 from checking.outcomes.analysis import LIMIT, outcomes
 from checking.outcomes.plan import check_line_count, make_plan
 from checking.outcomes.render import page, text, to_dict
-from console.command_line import API_VARIABLE
-from control.examples import script_path
-from formats.commands import UnsupportedCommandError
-from formats.output_paths import OutputError, check_outputs, open_output
-from formats.text import NotTextError, read_file, read_stream
-from scripts.shared import at_least, make_parser, progress_if_slow, run_main
-from scripts.stopping import try_to_die_with_parent
+from control.console.command_line import API_VARIABLE
+from control.language.examples import script_path
+from control.output_paths import OutputError, check_outputs, open_output
+from tools.cli.shared import at_least, make_parser, progress_if_slow, run_main
+from tools.cli.stopping import try_to_die_with_parent
 
 DEFAULT_SCHEDULES = 20
 

@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -22,13 +22,13 @@ from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
-from console import signals
-from console.command_line import seconds
-from console.help import SUMMARIES
-from control.examples import script_path
-from formats.commands import UnsupportedCommandError
-from formats.text import NotTextError, read_file
-from scripts.shared import ROOT, called, make_parser, open_in_browser, run_main
+from base.formats.commands import UnsupportedCommandError
+from base.system.text import NotTextError, read_file
+from control.console import signals
+from control.console.command_line import seconds
+from control.console.output.help import SUMMARIES
+from control.language.examples import script_path
+from tools.cli.shared import ROOT, called, make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import MAX_REQUEST_BYTES, WebServer

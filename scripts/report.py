@@ -15,7 +15,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -25,13 +25,13 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
-from control.examples import script_path
-from control.grammar import CommandError
-from formats.commands import UnsupportedCommandError
-from formats.output_paths import OutputError, check_default_report, check_outputs, open_output
-from formats.text import NotTextError
-from rpc.tracing import TraceError, Traces, stream_run
-from scripts.shared import make_parser, open_in_browser, progress_if_slow, run_main
+from base.diagnostics.tracing import TraceError, Traces, stream_run
+from base.formats.commands import UnsupportedCommandError
+from base.system.text import NotTextError
+from control.language.examples import script_path
+from control.language.grammar import CommandError
+from control.output_paths import OutputError, check_default_report, check_outputs, open_output
+from tools.cli.shared import make_parser, open_in_browser, progress_if_slow, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
 from tools.report.html_page import comparison, page

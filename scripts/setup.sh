@@ -75,7 +75,7 @@ install_packages() {
             "new for the pinned versions: remove .venv if it exists, and run \`make PYTHON=path\` with an older one;" \
             "or run \`pip install -e '.[test]'\` in a virtual environment, and use \`python3 master.py\` and" \
             "\`pytest\` there instead of make"
-    .venv/bin/python -I tools/dev/installed.py requirements.txt | grep -q requirements.txt ||
+    .venv/bin/python -I scripts/dev/installed.py requirements.txt | grep -q requirements.txt ||
         fail "pip did not install the packages into .venv; check its configuration and the PIP_* variables"
     cp requirements.txt .venv/ready
 }

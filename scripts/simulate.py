@@ -21,7 +21,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, ("msgpack", "hypothesis"))
 
@@ -32,13 +32,13 @@ import time
 import traceback
 from pathlib import Path
 
+from base.system.text import NotTextError, clean, read_file
 from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import ScheduleStep
-from formats.output_paths import OutputError, check_outputs
-from formats.text import NotTextError, clean, read_file
-from scripts.shared import at_least, need, run_main, show_progress
+from control.output_paths import OutputError, check_outputs
+from tools.cli.shared import at_least, need, run_main, show_progress
 
 
 def check(options: argparse.Namespace) -> int:

@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 
-from console import environment
+from base import environment
 
 environment.enter(__name__, () if sys.argv[1:2] == ["cleanup"] else environment.PACKAGES)
 
@@ -16,7 +16,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import NoReturn
 
-from scripts.shared import called, make_parser, run_main
+from tools.cli.shared import called, make_parser, run_main
 
 PROGRAMS = {
     "run": "run scripts or the interactive prompt (the default)",
@@ -47,7 +47,7 @@ def main() -> int:
     if first in ("-h", "--help"):
         _help()
     if first.isalpha() and first not in PROGRAMS and not _script_exists(first):
-        from console.streams import say
+        from control.console.output.streams import say
 
         say(f"error: {_unknown_command(first)}")
         return 2
@@ -61,7 +61,7 @@ def main() -> int:
 
 
 def _script_exists(name: str) -> bool:
-    from control.examples import script_path
+    from control.language.examples import script_path
 
     return os.path.lexists(script_path(name))
 

@@ -14,7 +14,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from console import environment
+from base import environment
 
 environment.enter(__name__)
 
@@ -30,10 +30,10 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
-from console.foreground import is_in_foreground
-from formats.output_paths import OutputError
-from formats.text import listed, printable
-from scripts.shared import at_least, between, make_parser, run_main
+from base.system.foreground import is_in_foreground
+from base.system.text import listed, printable
+from control.output_paths import OutputError
+from tools.cli.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from console import environment
+from base import environment
 
 if missing := [name for name in environment.PACKAGES if name not in environment.OPTIONAL and not find_spec(name)]:
     sys.exit(f"error: the tests need {', '.join(missing)}; run `make test`, or `pip install -r requirements.txt`")
@@ -33,7 +33,7 @@ from support.lone_server import host
 from support.storage_fixtures import eager, folders, full_device
 from support.time_limit import TimeLimit
 
-from tools.dev import driver
+from scripts.dev import driver
 
 __all__ = [
     "checkout",
@@ -108,9 +108,10 @@ LONGEST = (
 
 NOT_FORKED = (
     "tests/install/",
-    *(f"tests/control/test_{name}.py" for name in ("cleanup", "directory_permissions", "processes", "shutdown")),
+    "tests/tools/test_cleanup.py",
+    *(f"tests/control/test_{name}.py" for name in ("directory_permissions", "processes", "shutdown")),
 )
-"""Tests of how masters start and end. In all others, tools/dev/driver.py forks its masters (support/forking.py)."""
+"""Tests of how masters start and end. In all others, scripts/dev/driver.py forks its masters (support/forking.py)."""
 
 
 @pytest.fixture(autouse=True)

@@ -13,10 +13,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from support import forking
 
+from base.diagnostics.tracing import read_run
 from control.explain import format_value
 from daadkvs import Run, Text
-from rpc.tracing import read_run
-from tools.dev.driver import ROOT, wait_until
+from scripts.dev.driver import ROOT, wait_until
 from tools.report.builder import build_timeline
 
 pytestmark = pytest.mark.long

@@ -18,7 +18,7 @@ from support.pages import data_of
 
 import daadkvs
 from daadkvs import DaadkvsError, Run, Uncertain
-from tools.dev.driver import ROOT, run, send_signal, wait_until
+from scripts.dev.driver import ROOT, run, send_signal, wait_until
 
 pytest_plugins = ["scripts.fixtures"]
 

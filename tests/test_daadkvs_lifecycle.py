@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from daadkvs import DaadkvsError, Run
-from tools.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, send_signal, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, send_signal, wait_until
 
 pytest_plugins = ["scripts.fixtures"]
 

@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 import pytest
 from support import forking
 
-from control.grammar import COMMANDS
-from formats.commands import COMMAND_NAMES
-from rpc.tracing import read_run
-from tools.dev.driver import ROOT, run
+from base.diagnostics.tracing import read_run
+from base.formats.commands import COMMAND_NAMES
+from control.language.grammar import COMMANDS
+from scripts.dev.driver import ROOT, run
 from tools.report.builder import build_timeline
 
 SETUP = "joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 1\nbreakConnection 0 2\njoinClient 5 0\n"

@@ -14,10 +14,10 @@ from support import forking
 from support.pages import data_of
 from support.playing import played
 
-from control import grammar
+from control.language import grammar
 from daadkvs import Run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 from scripts.subcommands import PROGRAMS
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 
 CLEAN = """\
 # Two keys

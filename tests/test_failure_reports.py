@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from support.sources import copy_sources, copy_test_support, edit
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 
@@ -49,14 +49,14 @@ CRASHES = {
     "conflict": ("model.py", "        theirs = order.not_covered(theirs, by=mine)\n", "typo", "NameError"),
     "revival": ("model.py", "        if isinstance(delta, Format1Delta):", "typo", "NameError"),
     "gossip": (
-        "protocol/gossip.py",
+        "node/protocol/gossip.py",
         "        if known is None or not known.includes(advertised):",
         "typo",
         "NameError",
     ),
     "command": ("master.py", PRINT_STORE, "typo", "NameError"),
     "import": ("master.py", "def main() -> int:\n", "typo", "NameError"),
-    "shutdown": ("console/lifecycle.py", "    if tracing.failure:\n", "typo", "NameError"),
+    "shutdown": ("control/console/lifecycle.py", "    if tracing.failure:\n", "typo", "NameError"),
     "client's syntax": ("client.py", "def main(", "def (", "SyntaxError"),
     "master's syntax": ("master.py", PRINT_STORE, "  pass", "IndentationError"),
 }
@@ -85,7 +85,7 @@ def test_only_a_crash_stops_the_suite(project: Path) -> None:
     """The store prints exceptions that it has handled, gives wrong answers, and fails with an ordinary error."""
     handled = ("import traceback", "try: typo", "except NameError: traceback.print_exc(); traceback.print_stack()")
     insert(project / "server.py", PUT, *handled, "value = b'wrong'")
-    error = ("from control.grammar import CommandError", "raise CommandError('not today')")
+    error = ("from control.language.grammar import CommandError", "raise CommandError('not today')")
     insert(project / "master.py", PRINT_STORE, *handled, *error)
     status, printed = run_pytest(project)
     assert status == 0 and "1 passed" in printed and "NameError" not in printed, printed
@@ -184,7 +184,7 @@ def test_time_limit_is_an_ordinary_failure(project: Path, tests: str, summary: s
 
 FAILING_TESTS = r"""
 import pytest
-from tools.dev.driver import MasterProcess, run
+from scripts.dev.driver import MasterProcess, run
 
 @pytest.fixture
 def before():
@@ -248,7 +248,7 @@ BROKEN_RULES = {
 
 @pytest.mark.parametrize(("script", "output", "tests", "rule"), BROKEN_RULES.values(), ids=BROKEN_RULES)
 def test_right_pair_is_told_the_rule(project: Path, script: str, output: str, tests: str, rule: str) -> None:
-    insert(project / "control/grammar.py", '    "killServer": Syntax(1, ("id",)),\n', '"mine": Syntax(0, ()),')
+    insert(project / "control/language/grammar.py", '    "killServer": Syntax(1, ("id",)),\n', '"mine": Syntax(0, ()),')
     insert(project / "master.py", '    "killServer": kill_server,\n', '"mine": lambda cluster: None,')
     commands = project / "tests/commands"
     commands.mkdir()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.forking import ForkedProcess
 
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="not applicable: masters are forked only on Linux")
 

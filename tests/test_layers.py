@@ -13,21 +13,19 @@ import pytest
 from support.product import PACKAGES, ROOT_MODULES, SCRIPTS, tracked_modules
 from support.sources import FOLDERS
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 LAYERS = (
     "scripts",
-    "master",
-    "console",
     "tools outcomes",
     "checking",
+    "master",
     "control",
     "watchdog",
     "server client",
-    "rpc",
-    "protocol",
+    "node",
     "model storage router",
-    "formats",
+    "base",
     "vector_clock",
     "daadkvs",
 )
@@ -134,7 +132,9 @@ def test_imports_make_no_cycle() -> None:
 def test_observers_import_no_process() -> None:
     imported = {b for a in imports() if a.startswith(OBSERVERS) for b in imports()[a]}
     assert imported.isdisjoint(PROCESSES)
-    assert {name for name in imported if name.startswith("rpc.")} <= {"rpc.tracing"}
+    assert {name for name in imported if name.startswith(("base.rpc", "base.processes", "base.diagnostics"))} <= {
+        "base.diagnostics.tracing"
+    }
 
 
 def test_source_does_not_import_tests() -> None:
@@ -144,6 +144,6 @@ def test_source_does_not_import_tests() -> None:
 
 def test_history_checker_is_independent_of_the_store() -> None:
     checker = {name for name in imports() if name.startswith("checking.history")}
-    shared = {"formats.causes", "formats.commands", "formats.text", "formats.limits"}
+    shared = {"base.formats.causes", "base.formats.commands", "base.system.text", "base.formats.limits"}
     assert "checking.history.checker" in checker
     assert {b for a in checker | shared for b in imports()[a]} <= checker | shared

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tools.dev.driver import ROOT, run
+from scripts.dev.driver import ROOT, run
 
 pytestmark = pytest.mark.long
 

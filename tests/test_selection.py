@@ -14,7 +14,7 @@ import pytest
 from support.sources import copy_sources, copy_test_support
 from support.stray_files import add_backups, add_hidden_files
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 
@@ -126,7 +126,7 @@ def test_missing_required_packages_are_named(project: Path) -> None:
 IMPORTS = {
     "skipped_file": "import support.terminal",
     "skipped_fixture": "import pytest\n@pytest.fixture\ndef bar(): import tqdm\ndef test(bar): ...",
-    "skipped_lookup": "from tools.dev import driver\ndef test(tmp_path): assert not driver.processes(tmp_path)",
+    "skipped_lookup": "from scripts.dev import driver\ndef test(tmp_path): assert not driver.processes(tmp_path)",
     "wrong_module": "import control.misspelt",
     "wrong_name": "def test(): from jsonschema import misspelt",
     "wrong_package": "def test(): import misspelt",

@@ -2,7 +2,7 @@
 
 import re
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 PAGES = [page for pattern in ("*.md", "docs/**/*.md", "tools/**/*.md") for page in ROOT.glob(pattern)]
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from itertools import accumulate
 from typing import NamedTuple
 
-from formats.limits import MAX_VALUE
-from protocol.shaping import Shape
+from base.formats.limits import MAX_VALUE
+from node.protocol.shaping import Shape
 
 FIRST_CLIENT = 1000
 """The id of the first client, unless there are more servers than this."""

@@ -11,13 +11,13 @@ from collections import defaultdict, deque
 from hashlib import blake2b
 from typing import Any, NamedTuple, assert_never
 
+from base.formats.causes import read_cause
+from base.formats.commands import CommandName
+from base.system.text import from_text, printable
 from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
 from checking.history.reasons import verify_key
 from checking.history.timeline import TICKS_PER_LINE, Timeline
-from formats.causes import read_cause
-from formats.commands import CommandName
-from formats.text import from_text, printable
 
 MAX_SHOWN = 40
 """Longer values are shortened in messages, and stored as hashes to save memory."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from base.formats.causes import Cause, CauseKind
+from base.formats.commands import CommandName
+from base.system.text import printable
 from checking.history.timeline import TICKS_PER_LINE, Timeline
-from formats.causes import Cause, CauseKind
-from formats.commands import CommandName
-from formats.text import printable
 
 
 class InvalidHistoryError(Exception):

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from typing import Any, Literal, assert_never, get_args
 
+from base.formats.causes import read_cause
+from base.formats.commands import COMMAND_NAMES, CommandName
 from checking.history.checker import show
 from checking.history.timeline import FOREVER
-from formats.causes import read_cause
-from formats.commands import COMMAND_NAMES, CommandName
 
 KINDS = frozenset(("invoke", "ok", "fail", "info"))
 

@@ -10,10 +10,10 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
+from base.system.text import NotTextError, lines_of, printable
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
 from checking.history.membership import InvalidHistoryError
 from checking.history.schema import find_defect, unknown_command
-from formats.text import NotTextError, lines_of, printable
 
 FORMAT = 1
 """The supported version of the history format."""

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from base.formats.omissions import more
+from base.system.text import clean, printable, to_text
 from checking.outcomes.analysis import LineAnswers, Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import GAP, Plan
-from formats.omissions import more
-from formats.text import clean, printable, to_text
 
 PAGE = Path(__file__).resolve().parent / "page.html"
 

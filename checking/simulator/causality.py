@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping
 
+from base.formats.messages import Write
 from checking.simulator.ghost_state import InvariantError
-from formats.messages import Write
 from vector_clock import Causality, Context, Dot, VectorClock, clock_of
 
 Puts = frozenset[Dot]

@@ -13,8 +13,8 @@ import msgpack
 import router
 from checking.simulator.ghost_state import InvariantError
 from model import Model
-from protocol.gossip_loop import GossipLoop, RedundantExchangeError
-from protocol.peer import Exchange, GossipAnswer, GossipRequest, IdlePassError, Log, Peer, WireAnswer
+from node.protocol.gossip_loop import GossipLoop, RedundantExchangeError
+from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, IdlePassError, Log, Peer, WireAnswer
 from router import MembershipTable
 
 GOSSIP_INTERVAL = 1.0
@@ -41,7 +41,7 @@ class MemoryLog:
 
 
 class SimulatedCluster:
-    """Running servers and their links. Implements `protocol.stabilize.Servers`."""
+    """Running servers and their links. Implements `node.protocol.stabilize.Servers`."""
 
     def __init__(self, max_messages: float = math.inf) -> None:
         self.max_messages = max_messages

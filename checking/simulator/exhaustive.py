@@ -22,10 +22,10 @@ from itertools import combinations
 from typing import Literal, NamedTuple
 
 import router
+from base.formats.messages import Operation
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from checking.simulator.ghost_state import InvariantError
-from formats.messages import Operation
-from protocol.peer import Exchange, Peer
+from node.protocol.peer import Exchange, Peer
 from vector_clock import Replica
 
 SERVERS = range(4)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from copy import copy
 from typing import Any
 
-from formats.messages import Write
+from base.formats.messages import Write
 from vector_clock import Dot, Replica, Version
 
 

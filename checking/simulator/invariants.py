@@ -6,10 +6,8 @@ never change a server, and never use the store's own logic to compute what they 
 
 from __future__ import annotations
 
-from checking.simulator.ghost_state import GhostState, InvariantError
-from checking.simulator.nodes import SimulatedClient, SimulatedServer
-from formats.delta import unpack_delta
-from formats.messages import (
+from base.formats.delta import unpack_delta
+from base.formats.messages import (
     Command,
     NoValue,
     OperationOutcome,
@@ -21,6 +19,8 @@ from formats.messages import (
     Value,
     Write,
 )
+from checking.simulator.ghost_state import GhostState, InvariantError
+from checking.simulator.nodes import SimulatedClient, SimulatedServer
 from vector_clock import Version
 
 

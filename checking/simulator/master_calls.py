@@ -1,6 +1,6 @@
 """The master's remote calls for batches and stabilize, simulated with injected faults.
 
-The real code in protocol/batch.py and protocol/stabilize.py decides how to react to them.
+The real code in node/protocol/batch.py and node/protocol/stabilize.py decides how to react to them.
 """
 
 from __future__ import annotations
@@ -10,14 +10,14 @@ from contextlib import suppress
 from typing import NamedTuple
 
 import router
+from base.formats.messages import Command, Write
+from base.formats.wal import StorageError
 from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
-from formats.messages import Command, Write
-from formats.wal import StorageError
-from protocol.batch import MemberAnswer, ServerBatch, SubBatch
-from protocol.peer import ExchangesPausedError, IdlePassError
+from node.protocol.batch import MemberAnswer, ServerBatch, SubBatch
+from node.protocol.peer import ExchangesPausedError, IdlePassError
 from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
@@ -69,7 +69,7 @@ class SentSubBatch(NamedTuple):
 
 
 class SimulatedBatchCalls:
-    """The implementation of `protocol.batch.Calls` for one simulated batch."""
+    """The implementation of `node.protocol.batch.Calls` for one simulated batch."""
 
     def __init__(
         self, world: World, interleaving: Interleaving, server_of: dict[int, int], commands: list[Command]

@@ -19,12 +19,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 import router
+from base.formats.messages import Operation
 from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER, MemoryLog, SimulatedCluster
-from formats.messages import Operation
-from protocol.gossip_loop import GossipLoop
-from protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
-from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
-from protocol.stabilize import gather_and_scatter
+from node.protocol.gossip_loop import GossipLoop
+from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
+from node.protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
+from node.protocol.stabilize import gather_and_scatter
 from vector_clock import Context, Replica
 
 TOPOLOGIES = ("chain", "ring", "star", "tree", "grid", "random", "mesh")

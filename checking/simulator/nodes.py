@@ -12,14 +12,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from base.formats.delta import unpack_delta
+from base.formats.messages import Operation, Write
+from base.formats.wal import HEADER, Progress, StorageError
 from checking.simulator.causality import CausalHistory
 from checking.simulator.ghost_state import GhostState
-from formats.delta import unpack_delta
-from formats.messages import Operation, Write
-from formats.wal import HEADER, Progress, StorageError
 from model import Model
-from protocol.peer import Peer
-from protocol.session import Session
+from node.protocol.peer import Peer
+from node.protocol.session import Session
 from storage import Storage, list_files
 
 # -- the background thread ----------------------------------------------------------------------------------

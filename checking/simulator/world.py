@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 
 import router
+from base.formats.wal import StorageError
 from checking.simulator.backups import Backup
 from checking.simulator.causality import CausalHistory
 from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER, SimulatedCluster
@@ -25,9 +26,8 @@ from checking.simulator.nodes import (
 )
 from control.data_directory import DataDirectory
 from control.hybrid_clock import HybridClock
-from formats.wal import StorageError
-from protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, GossipRequest, Peer, WireAnswer
-from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
+from node.protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, GossipRequest, Peer, WireAnswer
+from node.protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from storage import Storage, folder_of
 from vector_clock import Replica, Version
 

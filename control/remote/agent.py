@@ -24,17 +24,19 @@ from urllib.parse import quote
 
 from setproctitle import setproctitle
 
+from base.diagnostics import debugging, module_output, tagged_output, tracing
+from base.formats.limits import END_TIMEOUT_SECONDS
+from base.formats.wal import StorageError
+from base.processes.forking import inherit
+from base.processes.run_directory import RunDirectory, check_length
+from base.processes.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
+from base.rpc import tls, transport
+from base.rpc.tls import Credentials
+from base.system import process_table
+from base.system.deadline import Deadline
+from base.system.descriptors import raise_descriptor_limit
+from base.system.files import IN_USE_REMEDY, Lock, make_folder
 from control.remote import fingerprint
-from control.run_directory import RunDirectory, check_length
-from formats.files import IN_USE_REMEDY, Lock, make_folder
-from formats.limits import END_TIMEOUT_SECONDS
-from formats.wal import StorageError
-from rpc import debugging, module_output, process_table, tagged_output, tls, tracing, transport
-from rpc.deadline import Deadline
-from rpc.descriptors import raise_descriptor_limit
-from rpc.forking import inherit
-from rpc.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
-from rpc.tls import Credentials
 from storage import cut_batch, folder_of, holds_store, largest_timestamp
 
 PARENT_SENTINEL = 0
@@ -170,7 +172,7 @@ def main(config: bytes, folder: str) -> NoReturn:
 
 
 def _clean_up_on_sigterm(run: RunDirectory) -> None:
-    """Handle the end of a job, which terminates the parent too. rpc/forking.py resets the handler in children."""
+    """Handle the end of a job, which terminates the parent too. forking.py resets the handler in children."""
 
     def terminate(*_: object) -> None:  # an exception could be caught by the call that it interrupts
         try:

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from rpc.tls import Credentials
+from base.rpc.tls import Credentials
 
 _VALID_FROM = datetime(1970, 1, 2, tzinfo=UTC)
 _NEVER = datetime(9999, 12, 31, tzinfo=UTC)

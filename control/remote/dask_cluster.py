@@ -25,13 +25,13 @@ from typing import Any
 from distributed import Client, Future, __version__
 from distributed.security import Security
 
+from base.rpc.connection import describe_error
+from base.system.deadline import Deadline
 from control.hosts import EngineError
 from control.remote import bootstrap
 from control.remote.backend import HostInfo
 from control.remote.host_list import natural_key
 from control.settings import Engine
-from rpc.connection import describe_error
-from rpc.deadline import Deadline
 
 ANSWER_SECONDS = 10.0
 """How long a reachable scheduler or worker may take to answer."""

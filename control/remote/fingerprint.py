@@ -15,7 +15,7 @@ import secrets
 from contextlib import suppress
 from pathlib import Path
 
-from formats.files import open_file
+from base.system.files import open_file
 from storage import folder_of, holds_store
 
 

@@ -18,13 +18,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from base.formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
+from base.formats.wal import StorageError
+from base.processes.spawner import exit_signal, start
+from base.rpc import tls, transport
+from base.system.deadline import Deadline
 from control.remote.backend import Backend, HostInfo
 from control.remote.bootstrap import EXIT_SECONDS
-from formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
-from formats.wal import StorageError
-from rpc import tls, transport
-from rpc.deadline import Deadline
-from rpc.spawner import exit_signal, start
 from storage import folder_of
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)

@@ -10,7 +10,7 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from formats.text import NotTextError, clean, shown
+from base.system.text import NotTextError, clean, shown
 
 T = TypeVar("T")
 

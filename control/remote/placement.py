@@ -9,17 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from base.formats.limits import EXIT_TIMEOUT_SECONDS
+from base.processes.run_directory import RunDirectory
+from base.processes.spawner import ForkServer
 from control.data_directory import DataDirectory
-from control.grammar import CommandError
 from control.hosts import EngineError, Host
+from control.language.grammar import CommandError
 from control.remote import fingerprint
 from control.remote.host import RemoteHost
 from control.remote.host_list import PlacementRules, natural_key
 from control.remote.pool import HostPool
-from control.run_directory import RunDirectory
 from control.settings import Engine, Settings
-from formats.limits import EXIT_TIMEOUT_SECONDS
-from rpc.spawner import ForkServer
 from storage import folder_of, holds_store
 
 

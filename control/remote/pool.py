@@ -11,6 +11,10 @@ from functools import partial
 from ipaddress import ip_address
 from typing import TypeVar
 
+from base.diagnostics import tracing
+from base.processes.run_directory import Agent, RunDirectory, checkout_hash
+from base.rpc import tls, transport
+from base.system.deadline import Deadline
 from control.hosts import EngineError
 from control.remote.agent import AgentConfig
 from control.remote.backend import Backend, HostInfo
@@ -18,10 +22,7 @@ from control.remote.bundle import build_bundle
 from control.remote.host import RemoteHost
 from control.remote.host_list import natural_key
 from control.remote.ssh_hosts import SshHosts
-from control.run_directory import Agent, RunDirectory, checkout_hash
 from control.settings import Engine, Settings
-from rpc import tls, tracing, transport
-from rpc.deadline import Deadline
 
 T = TypeVar("T")
 

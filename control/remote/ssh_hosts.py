@@ -26,11 +26,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from base.system.deadline import Deadline
+from base.system.text import printable
 from control.hosts import EngineError
 from control.remote import bootstrap
 from control.remote.backend import HostInfo
-from formats.text import printable
-from rpc.deadline import Deadline
 
 MAX_LOGINS = 6
 """Concurrent logins through one sshd. By default it starts dropping connections at 10, counting all users."""

@@ -13,7 +13,7 @@ import pytest
 from support.grades import hand_in
 from support.incarnations import flip
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Result, command, run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, Result, command, run
 
 
 def recipes(heading: str) -> list[str]:

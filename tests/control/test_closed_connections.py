@@ -6,10 +6,10 @@ from contextlib import closing
 
 import pytest
 
+from base.rpc import transport
+from base.rpc.connection import Connection
 from control.membership import ClientEntry, Membership
 from control.supervisor import Supervisor
-from rpc import transport
-from rpc.connection import Connection
 
 
 @pytest.fixture

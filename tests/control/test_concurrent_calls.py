@@ -9,10 +9,10 @@ from contextlib import closing
 import pytest
 from support.lone_server import MIB, served
 
+from base.rpc import transport
+from base.system.deadline import Deadline
 from control.concurrent_calls import await_answers, gather, send, send_if_room
-from rpc import transport
-from rpc.deadline import Deadline
-from tools.dev.driver import LIMIT_SECONDS, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, wait_until
 
 LARGE = 4 * MIB
 """Far more than a socket's buffer holds."""

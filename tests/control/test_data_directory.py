@@ -11,9 +11,9 @@ from support.errors import directory_in_use
 from support.incarnations import OPEN, Incarnation, run_python
 from support.models import UnloggedModel
 
+from base.formats.wal import StorageError
 from control.data_directory import MAX_SKIP, OFFSET_LIMIT, CorruptClockError, DataDirectory
-from formats.wal import StorageError
-from tools.dev.driver import run
+from scripts.dev.driver import run
 from vector_clock import Replica
 
 FAR = 1 << 50

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from control.run_directory import open_private
-from tools.dev.driver import ROOT, MasterProcess, Result, run, run_directory
+from base.processes.run_directory import open_private
+from scripts.dev.driver import ROOT, MasterProcess, Result, run, run_directory
 
 SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nkillServer 1\njoinServer 1\nprintStore 1\n"
 

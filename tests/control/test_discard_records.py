@@ -14,10 +14,10 @@ import pytest
 from support.batches import PADDING
 from support.power_loss import PowerLossDisk
 
+from base.formats.wal import RecordKind, Scan
 from control.data_directory import LARGEST_CLOCK, MAX_SKIP, DataDirectory
 from control.discarded_batches import DiscardedBatches
-from formats.wal import RecordKind, Scan
-from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run, wait_until
 
 JOIN = "joinServer 1\njoinClient 11 1\n"
 BATCH = PADDING + "put 11 k new\nput 11 l new\n"

@@ -15,8 +15,8 @@ from support.errors import died, timed_out
 from support.sync_journal import MASTER, NO_PERIODIC_SYNC, install_host_python
 from support.terminal import Terminal, start_cluster
 
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
-from tools.dev.lab_cluster import LabCluster, LabMasterProcess
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess
 
 FAULTY_DISK = """
 import errno, fcntl, glob, os

@@ -15,9 +15,9 @@ from support.errors import timed_out
 from support.incarnations import run_python
 from support.sync_journal import NO_PERIODIC_SYNC, RECORDER, SyncJournal, install_host_python
 
-from formats.wal import RecordKind, Scan
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
-from tools.dev.lab_cluster import LabCluster, LabMasterProcess
+from base.formats.wal import RecordKind, Scan
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess
 
 JOIN = f"{PADDING}joinServer 0\njoinClient 5 0\n"
 
@@ -126,7 +126,7 @@ def test_interval_syncs_after_a_timeout(journal: SyncJournal, log: Path) -> None
 
 def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Path) -> None:
     """The fork server would give the watchdog only a second, which a busy machine can use up."""
-    setup = f"{NO_PERIODIC_SYNC}rpc.spawner.END_TIMEOUT_SECONDS = {LIMIT_SECONDS}"
+    setup = f"{NO_PERIODIC_SYNC}base.processes.spawner.END_TIMEOUT_SECONDS = {LIMIT_SECONDS}"
     with journal.start_master(*options(log, "interval"), setup=setup) as master:
         put_unsynced(master, journal, log)
         master.process.kill()
@@ -136,7 +136,7 @@ def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Pa
 CRASH_A_SERVER = f"""
 import os, signal, sys
 import msgpack, server, watchdog
-from rpc import transport
+from base.rpc import transport
 from vector_clock import NodeClock
 
 {NO_PERIODIC_SYNC}

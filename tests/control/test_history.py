@@ -16,8 +16,8 @@ from support.errors import died, not_running
 
 from checking.history.verdict import check
 from daadkvs import Run
-from tools.dev.driver import MasterProcess, run, wait_until
-from tools.dev.random_scripts import random_script
+from scripts.dev.driver import MasterProcess, run, wait_until
+from scripts.dev.random_scripts import random_script
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
 

@@ -17,7 +17,7 @@ import pytest
 from support.sources import copy_sources, edit
 from support.terminal import Terminal
 
-from tools.dev.driver import processes, send_signal, state, titles, wait_until
+from scripts.dev.driver import processes, send_signal, state, titles, wait_until
 
 CTRL_C = "\x03"
 NOT_STARTED = "gave up waiting; {} was not started"

@@ -13,7 +13,7 @@ from support.errors import not_running
 from support.leftovers import remove_run_folders
 from support.sync_journal import MASTER
 
-from tools.dev.driver import MasterProcess, run, send_signal, states, wait_until
+from scripts.dev.driver import MasterProcess, run, send_signal, states, wait_until
 
 NO_GOSSIP = ("--gossip-interval", "0")
 

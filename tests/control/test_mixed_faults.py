@@ -18,7 +18,7 @@ from support.errors import died, timed_out
 from support.faults import wait_until_read
 
 from daadkvs import Run
-from tools.dev.driver import MasterProcess, send_signal
+from scripts.dev.driver import MasterProcess, send_signal
 
 pytestmark = pytest.mark.long
 

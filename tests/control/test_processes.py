@@ -18,7 +18,7 @@ import pytest
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 from support.sources import copy_sources
 
-from tools.dev.driver import (
+from scripts.dev.driver import (
     LIMIT_SECONDS,
     ROOT,
     MasterProcess,

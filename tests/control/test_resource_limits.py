@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from support.batches import PADDING
 
-from tools.dev.driver import MasterProcess, Result, run
+from scripts.dev.driver import MasterProcess, Result, run
 
 pytestmark = pytest.mark.long
 

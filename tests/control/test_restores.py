@@ -10,7 +10,7 @@ from subprocess import PIPE, Popen
 
 import pytest
 
-from tools.dev.driver import MasterProcess, command, run
+from scripts.dev.driver import MasterProcess, command, run
 
 AHEAD = 4 * 10**15  # in microseconds: the year 2096
 SUCCESS = (b"", "", 0)

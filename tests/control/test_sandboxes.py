@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 
 def test_without_dev_fd(tmp_path: Path) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import signal
 from pathlib import Path
 
-from rpc import tracing
-from tools.dev.driver import MasterProcess, wait_until
+from base.diagnostics import tracing
+from scripts.dev.driver import MasterProcess, wait_until
 
 
 def test_restarted_client_gets_its_shape(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ import pytest
 from support.faults import wait_until_read
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 
-from tools.dev.driver import (
+from scripts.dev.driver import (
     LIMIT_SECONDS,
     ROOT,
     MasterProcess,
@@ -43,7 +43,7 @@ def test_simultaneous_signals(turn: int) -> None:
 
 IN_A_FINALIZER = """
 import os, signal, sys
-from console import signals
+from control.console import signals
 
 class Finalized:
     def __del__(self):

@@ -17,7 +17,7 @@ import pytest
 from support.errors import timed_out
 from support.faults import assert_clear, master_with_hanging_disks, wait_until_read
 
-from tools.dev.driver import ROOT, MasterProcess
+from scripts.dev.driver import ROOT, MasterProcess
 
 pytestmark = pytest.mark.long
 
@@ -191,7 +191,7 @@ def test_explicit_timeout_applies_to_a_slow_disk(slow: int, tmp_path: Path) -> N
 STUCK = """
 import sys, threading
 sys.path.insert(0, {root!r})
-import master, protocol.peer, server
+import master, node.protocol.peer, server
 
 def spin():
     while True:
@@ -215,8 +215,8 @@ sys.exit(master.main())
     [
         ("server.Server.exposed_context", "deadlock", 4),
         ("server.Server.exposed_context", "spin", 4),
-        ("protocol.peer.Peer.answer_pull", "deadlock", 2),
-        ("protocol.peer.Peer.answer_pull", "spin", 2),
+        ("node.protocol.peer.Peer.answer_pull", "deadlock", 2),
+        ("node.protocol.peer.Peer.answer_pull", "spin", 2),
     ],
 )
 def test_stuck_server_that_answers_pings(method: str, fault: str, seconds: int) -> None:

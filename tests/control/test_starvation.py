@@ -9,8 +9,8 @@ import pytest
 from support.errors import not_running, timed_out
 
 from daadkvs import Run
-from tools.dev.driver import MasterProcess, send_signal
-from tools.dev.starvation import busy_loops, deprioritize, deprioritized_session
+from scripts.dev.driver import MasterProcess, send_signal
+from scripts.dev.starvation import busy_loops, deprioritize, deprioritized_session
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="not applicable without /proc")]
 

@@ -14,8 +14,8 @@ from support.batches import batching_master
 from support.errors import timed_out
 from support.faults import master_with_hanging_disks, wait_until_idle
 
-from rpc.process_table import descendants, descriptors
-from tools.dev.driver import MasterProcess, wait_until
+from base.system.process_table import descendants, descriptors
+from scripts.dev.driver import MasterProcess, wait_until
 
 pytestmark = pytest.mark.long
 

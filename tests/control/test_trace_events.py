@@ -7,11 +7,11 @@ from pathlib import Path
 from support.batches import PADDING
 from support.errors import timed_out
 
+from base.diagnostics import tracing
+from base.formats.causes import OTHER, Cause
+from base.formats.commands import Command
 from control.trace_events import read_batch, read_command, read_problem
-from formats.causes import OTHER, Cause
-from formats.commands import Command
-from rpc import tracing
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 SCRIPT = """\
 joinServer 0

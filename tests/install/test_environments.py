@@ -16,11 +16,11 @@ from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 from support.interpreters import both_pythons, small_environment
 from support.product import SCRIPTS
 
-from tools.dev.driver import ROOT, MasterProcess
+from scripts.dev.driver import ROOT, MasterProcess
 
 pytestmark = pytest.mark.long
 
-OURS = ("client", "commands", "console", "shared", "rpyc", "msgpack")
+OURS = ("client", "commands", "base", "shared", "rpyc", "msgpack")
 PYTHONS = ("argparse", "random", "signal", "pathlib", "pip", "venv")
 VARIABLES = {
     "PYTHONSAFEPATH": "1",
@@ -133,7 +133,7 @@ def test_old_python_restarts_or_reports(checkout: Path) -> None:
 
 
 def test_version_check_parses_in_old_python() -> None:
-    text = (ROOT / "console" / "environment.py").read_text()
+    text = (ROOT / "base" / "environment.py").read_text()
     ast.parse(text, feature_version=(3, 7))
     assert "from __future__ import annotations" not in text  # Python 3.6 does not know it
 

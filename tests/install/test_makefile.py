@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 

@@ -15,8 +15,8 @@ from support.sources import HIDDEN_OR_COMPILED, copy_sources
 from support.stray_files import add_backups, add_hidden_files
 from support.terminal import Terminal
 
-from rpc.process_table import descendants
-from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run_directory, state
+from base.system.process_table import descendants
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run_directory, state
 
 pytestmark = pytest.mark.long
 

@@ -24,8 +24,8 @@ from support.sources import copy_sources
 from support.terminal import Terminal
 
 import master
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, wait_until
 from scripts.subcommands import PROGRAMS
-from tools.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, wait_until
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
 
@@ -80,7 +80,7 @@ def test_wheel_has_exactly_the_product(wheel: Path) -> None:
     paths = [*(ROOT / name for name in ROOT_MODULES), *ROOT.glob("examples/**/*.txt")]
     paths += [path for folder in PACKAGES for path in (ROOT / folder).rglob("*") if path.is_file()]
     names = {str(path.relative_to(ROOT)) for path in paths if path.suffix != ".pyc"}
-    elsewhere = ("scripts/", "outcomes/", "tools/dev/", "daadkvs.py", "console/py.typed")
+    elsewhere = ("scripts/", "outcomes/", "daadkvs.py", "base/py.typed")
     product = {f"daadkvs/app/{name}" for name in names if not name.startswith(elsewhere)}
     scripts = {name for name in wheel_files(wheel) if name.startswith("daadkvs/app/scripts/")}
     assert wheel_files(wheel) - scripts == product | {"daadkvs.py", "daadkvs/py.typed"}
@@ -146,7 +146,7 @@ def test_only_daadkvs_is_installed(installed: Path) -> None:
 @pytest.mark.parametrize("variables", [{}, {"PYTHONPATH": "."}, {"PYTHONSAFEPATH": "1"}], ids=str)
 def test_command_runs_scripts(installed: Path, tmp_path: Path, variables: dict[str, str]) -> None:
     """The current directory has modules with the same names as ours."""
-    for name in ("client", "model", "console", "control"):
+    for name in ("client", "model", "base", "node", "control"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('the wrong one')\n")
     (tmp_path / "script").write_text(SCRIPT)
     command = str(installed / "bin" / "daadkvs")
@@ -181,7 +181,7 @@ with daadkvs.Run(gossip_interval=0) as run:
     print(run.get(5, "k").value, run.diagram().svg[:4])
     run.report("report.html")
 loaded = {name.partition(".")[0] for name in sys.modules}
-print(sorted(loaded & {"client", "model", "console", "control", "rpyc", "msgpack"}))
+print(sorted(loaded & {"client", "model", "base", "node", "control", "rpyc", "msgpack"}))
 """
 
 FIXTURE = """
@@ -194,7 +194,7 @@ def test_a_run_of_its_own(daadkvs_run):
 
 def test_api_and_fixture(installed: Path, tmp_path: Path) -> None:
     """Importing `daadkvs` neither loads nor collides with the user's modules."""
-    for name in ("client", "model", "console", "control"):
+    for name in ("client", "model", "base", "node", "control"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('the wrong one')\n")
     (tmp_path / "use.py").write_text(USE)
     (tmp_path / "test_use.py").write_text(FIXTURE)

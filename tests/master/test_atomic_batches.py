@@ -13,10 +13,10 @@ import pytest
 from support.batches import PADDING, batching_master
 from support.errors import died, not_running, timed_out
 
+from base.diagnostics import tracing
+from base.diagnostics.tracing import count_batches
 from checking.history.verdict import check
-from rpc import tracing
-from rpc.tracing import count_batches
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, wait_until
 
 # -- gets that fail over, and large answers ----------------------------------------------------------------
 

@@ -24,10 +24,10 @@ from support.errors import died, timed_out
 from support.faults import wait_until_idle
 from support.scripts import FAULTS, generated
 
+from base.diagnostics.tracing import count_batches
 from checking.history.verdict import check
-from rpc.tracing import count_batches
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
-from tools.dev.random_scripts import random_script
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
+from scripts.dev.random_scripts import random_script
 
 
 def dense_script(rng: Random) -> bytes:

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 from support.command_pairs import COMMAND_FILES, GRADER_RULE, copy_command_files, fail_rule
 
+from base.formats.commands import UnsupportedCommandError
+from base.system.text import clean
 from checking.outcomes.analysis import outcomes
-from control import grammar
-from formats.commands import UnsupportedCommandError
-from formats.text import clean
-from tools.dev.driver import ROOT
+from control.language import grammar
+from scripts.dev.driver import ROOT
 
 NINE_COMMANDS = {
     *("joinServer", "killServer", "joinClient", "breakConnection", "createConnection"),

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import daadkvs
-from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 DAADKVS = [sys.executable, str(ROOT / "scripts" / "subcommands.py")]
 

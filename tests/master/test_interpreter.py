@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 
 def bare_python(*options: str) -> subprocess.CompletedProcess[bytes]:
@@ -34,7 +34,7 @@ def test_missing_packages() -> None:
 
 
 def test_missing_development_package() -> None:
-    program = "from console import environment; environment.enter('__main__', ('msgpack', 'no_such_package'))"
+    program = "from base import environment; environment.enter('__main__', ('msgpack', 'no_such_package'))"
     done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
     message = "required packages are missing: no_such_package; run `make check` to add them to .venv"
     assert (done.stdout, done.stderr, done.returncode) == ("", f"error: {message}\n", 2)

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 from support.results import assert_errors, assert_silent
 
-from tools.dev.driver import MasterProcess, run
+from scripts.dev.driver import MasterProcess, run
 
 MIB = 1 << 20
 PAIR = "joinServer 0\njoinClient 5 0\n"

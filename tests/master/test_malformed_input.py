@@ -14,10 +14,10 @@ import pytest
 from support.background import read_line, running
 from support.lone_server import MIB
 
-from control import grammar
-from rpc.process_table import memory
-from tools.dev import fuzz
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, command, run, run_directory, wait_until
+from base.system.process_table import memory
+from control.language import grammar
+from scripts.dev import fuzz
+from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, command, run, run_directory, wait_until
 
 LINES = 20_000
 """The number of fuzzed lines. `scripts/fuzz.py` does a million."""

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 
 @pytest.mark.parametrize("role", ["server", "watchdog", "client"])

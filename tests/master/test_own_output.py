@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from tools.dev.driver import LIMIT_SECONDS, command
+from scripts.dev.driver import LIMIT_SECONDS, command
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a 1\nget 5 a\n"
 

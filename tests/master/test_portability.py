@@ -10,8 +10,8 @@ from support.command_pairs import COMMAND_FILES
 from support.elsewhere import environment
 from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
-from tools.dev import driver
-from tools.dev.driver import ROOT, MasterProcess
+from scripts.dev import driver
+from scripts.dev.driver import ROOT, MasterProcess
 
 pytestmark = pytest.mark.long
 

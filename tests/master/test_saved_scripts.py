@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 from support import forking
 
-from control import line_reader
-from control.script_reader import Script, ScriptStep
-from formats import text
-from tools.dev.driver import ROOT, run
+from base.system import text
+from control.language import line_reader
+from control.language.script_reader import Script, ScriptStep
+from scripts.dev.driver import ROOT, run
 
 CLEAN = """\
 # One server, one client

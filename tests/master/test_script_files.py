@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.background import running
 
-from tools.dev.driver import LIMIT_SECONDS, Result, command, run
+from scripts.dev.driver import LIMIT_SECONDS, Result, command, run
 
 PAIR = "joinServer 0\njoinClient 5 0\n"
 

@@ -13,9 +13,9 @@ from support.background import read_line
 from support.batches import PADDING, run_batched
 from support.results import assert_errors, assert_silent
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run
-from tools.dev.oracle import Oracle, check
-from tools.dev.random_scripts import random_script
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run
+from scripts.dev.oracle import Oracle, check
+from scripts.dev.random_scripts import random_script
 
 INTERVALS = ("0", "0.002", "0.01", "1")
 PAIR = "joinServer 0\njoinClient 5 0\n"

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from daadkvs import DaadkvsError, Run
-from tools.dev import driver
+from scripts.dev import driver
 
 CONFLICT = """
 joinServer 0

@@ -18,11 +18,11 @@ from pathlib import Path
 import pytest
 from support.command_pairs import COMMAND_FILES
 
-from control.line_reader import wait_for
-from protocol.gossip_timer import INTERVAL_SECONDS
-from rpc.process_table import descendants
-from tools.dev.driver import LIMIT_SECONDS, ROOT, command, titles, wait_until
-from tools.dev.starvation import busy_loops, last_core
+from base.system.process_table import descendants
+from control.language.line_reader import wait_for
+from node.protocol.gossip_timer import INTERVAL_SECONDS
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, command, titles, wait_until
+from scripts.dev.starvation import busy_loops, last_core
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="not applicable without taskset")]
 

@@ -13,7 +13,7 @@ import pytest
 from support.checkouts import SCRIPT, make, needs_venv
 from support.terminal import Terminal
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 
 pytestmark = pytest.mark.long
 
@@ -21,7 +21,7 @@ BOMBARDED = """
 import os, shutil, signal, sys
 sys.path.insert(0, sys.argv[1])
 from control.hosts import load_roles
-from rpc import spawner
+from base.processes import spawner
 
 os.setpgid(0, 0)
 signal.signal(signal.SIGINT, lambda *_: None)

@@ -8,7 +8,7 @@ import pytest
 from support import forking
 from support.checkouts import SCRIPT
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, command
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, command
 
 pytestmark = pytest.mark.long
 

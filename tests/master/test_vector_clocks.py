@@ -11,7 +11,7 @@ import pytest
 from support.batches import PADDING, run_batched
 
 from daadkvs import Run
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 START = "joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 11 1\n"
 

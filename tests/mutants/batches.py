@@ -12,30 +12,31 @@ MUTANTS = [
     ),
     Mutant(
         "batch output is ordered by client",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "for client, key in self._gets for chunk",
         "for client, key in sorted(self._gets) for chunk",
         fails("master/test_transcripts.py::test_transcript[batches-print-in-script-order]", "assert actual == lines"),
     ),
     Mutant(
         "batch size ignores values",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "            self.bytes += len(value)\n",
         "            pass\n",
         fails(
-            "protocol/test_batch.py::test_size_counts_keys_and_values", "assert (batch.size, batch.bytes) == (2, 17)"
+            "node/protocol/test_batch.py::test_size_counts_keys_and_values",
+            "assert (batch.size, batch.bytes) == (2, 17)",
         ),
     ),
     Mutant(
         "batch tokens go to the wrong keys",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "self._session.receive(self._keys,",
         "self._session.receive(self._keys[::-1],",
         violates(", not NoValue"),
     ),
     Mutant(
         "batch timestamps are counted per client",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "[first_timestamp + position for position in sub_batch.positions]",
         "[first_timestamp + position for position in range(len(sub_batch.positions))]",
         violates("was issued with the timestamp"),
@@ -56,7 +57,7 @@ MUTANTS = [
     ),
     Mutant(
         "a batch commits although a get missed",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "if is_prepared and not misses:",
         "if is_prepared:",
         violates("did not fail over to"),
@@ -67,7 +68,7 @@ MUTANTS = [
     ),
     Mutant(
         "a prepared batch is applied at once",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "        batch.replies = {",
         "        self.model.commit(decision)\n        batch.replies = {",
         violates("which nobody has written"),
@@ -77,52 +78,52 @@ MUTANTS = [
     ),
     Mutant(
         "a committed batch is not applied",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "        self._apply(decision, now)\n        self.batches.prepared = None\n",
         "        self.batches.prepared = None\n",
         violates("but has heard of"),
     ),
     Mutant(
         "exchanges continue while a batch is prepared",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "return self.prepared is not None",
         "return False",
         violates("but has heard of"),
     ),
     Mutant(
         "a stray put takes the dots of a prepared batch",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "        self.check_not_paused()\n        decision = ",
         "        decision = ",
         violates(", not Value"),
     ),
     Mutant(
         "a new batch replaces a prepared one",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         " and self.prepared is None:",
         ":",
         fails(
-            "protocol/test_batch.py::test_only_its_own_commit_or_discard_ends_a_batch",
+            "node/protocol/test_batch.py::test_only_its_own_commit_or_discard_ends_a_batch",
             "assert peer.batches.open(6, 1) is None",
         ),
     ),
     Mutant(
         "a sub-batch is prepared after the discard",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "if (batch := self.open(batch_id, 0)) is not None:",
         "if (batch := self.latest).batch_id == batch_id:",
         violates("are still prepared after the batch"),
     ),
     Mutant(
         "the log is replaced while a batch is prepared",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "        if self.batches.prepared is not None:\n            return False\n",
         "",
         violates("has come back with"),
     ),
     Mutant(
         "a running server keeps a discarded batch in its log",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "self._log.discard_batch(self.model)",
         "pass",
         violates("which nobody has written"),
@@ -143,21 +144,21 @@ MUTANTS = [
     ),
     Mutant(
         "a failed server keeps a discarded batch",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "for server in (*losses, *unconfirmed):",
         "for server in unconfirmed:",
         violates("which nobody has written"),
     ),
     Mutant(
         "a server that fails to discard keeps the batch",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "for server in (*losses, *unconfirmed):",
         "for server in losses:",
         violates("which nobody has written"),
     ),
     Mutant(
         "a client remembers a discarded batch",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "calls.undo(client)",
         "pass",
         violates("a discarded batch has changed the session of"),
@@ -167,7 +168,7 @@ MUTANTS = [
     ),
     Mutant(
         "batch answers have no size limit",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "if sum(map(reply_bytes, decision.replies.values())) > self._batch_limit:",
         "if False:",
         fails(
@@ -177,7 +178,7 @@ MUTANTS = [
     ),
     Mutant(
         "misses shrink batches",
-        "protocol/batch_planner.py",
+        "node/protocol/batch_planner.py",
         "if misses:",
         "if False:",
         fails(
@@ -187,7 +188,7 @@ MUTANTS = [
     ),
     Mutant(
         "the history invokes a discarded command twice",
-        "console/script_runner.py",
+        "control/console/runners/script_runner.py",
         "steps[runner.history.in_flight :]",
         "steps",
         fails(
@@ -214,7 +215,7 @@ MUTANTS = [
     ),
     Mutant(
         "a stale record cuts a committed batch",
-        "formats/wal.py",
+        "base/formats/wal.py",
         " and self._batch_number(last) in batches",
         "",
         fails(

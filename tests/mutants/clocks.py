@@ -12,7 +12,7 @@ MUTANTS = [
     ),
     Mutant(
         "a client ignores the clocks of replies",
-        "protocol/session.py",
+        "node/protocol/session.py",
         "        self.clock = self.clock.merge(reply.clock)\n",
         "",
         violates("but has heard of"),
@@ -54,7 +54,7 @@ MUTANTS = [
     ),
     Mutant(
         "a discarded batch stays in the client's clock",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         "        self._session.clock = self._clock\n",
         "",
         violates("but has heard of"),
@@ -153,7 +153,7 @@ MUTANTS = [
     ),
     Mutant(
         "old clocks are not merged on recovery",
-        "formats/delta.py",
+        "base/formats/delta.py",
         "        vector = vector.merge(VectorClock.unpack(past))\n",
         "        pass\n",
         fails(

@@ -12,11 +12,11 @@ MUTANTS = [
     ),
     Mutant(
         "a new pid is not marked as a change",
-        "console/status.py",
+        "control/console/output/status.py",
         "summary[server] = overview.servers[server], overview.links[server], *facts",
         "summary[server] = overview.links[server], *facts",
         fails(
-            "console/test_status.py::test_changed_rows_are_marked",
+            "control/console/output/test_status.py::test_changed_rows_are_marked",
             'assert [line.split()[0] for line in draw(revived, 100, before=before)[1:4]] == ["0", "1", "*2"]',
         ),
     ),

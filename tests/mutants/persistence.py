@@ -201,14 +201,14 @@ MUTANTS = [
     ),
     Mutant(
         "the folder's lock replaces the record lock",
-        "formats/files.py",
+        "base/system/files.py",
         "return super()._try_acquire()",
         "return True",
         fails("storage/test_folder_lock.py::test_record_lock_is_held_too", "assert run_python("),
     ),
     Mutant(
         "a folder that can't be locked counts as in use",
-        "formats/files.py",
+        "base/system/files.py",
         "pass  # not every file system can lock a folder",
         "return False",
         fails("storage/test_folder_lock.py::test_file_system_without_folder_locks[EBADF]", "in use by another"),

@@ -12,10 +12,10 @@ MUTANTS = [
     ),
     Mutant(
         "record checksums are ignored",
-        "formats/wal.py",
+        "base/formats/wal.py",
         "if zlib.crc32(payload) == payload_crc:",
         "if payload:",
-        fails("formats/test_wal.py::test_flipped_byte_in_log[False]", "assert recovered.corruptions"),
+        fails("base/formats/test_wal.py::test_flipped_byte_in_log[False]", "assert recovered.corruptions"),
     ),
     Mutant(
         "the old log is deleted before the snapshot is complete",
@@ -66,7 +66,7 @@ MUTANTS = [
     ),
     Mutant(
         "another server's log is accepted",
-        "formats/wal.py",
+        "base/formats/wal.py",
         "        elif self.lineage not in (None, lineage):",
         "        elif False:",
         fails(
@@ -86,14 +86,14 @@ MUTANTS = [
     ),
     Mutant(
         "the tail of a long torn record survives a short append",
-        "formats/wal.py",
+        "base/formats/wal.py",
         "self._dirty_tail = os.fstat(self._fd).st_size > size",
         "self._dirty_tail = False",
-        fails("formats/test_wal.py::test_long_torn_record_is_removed", "assert last.corruptions == []"),
+        fails("base/formats/test_wal.py::test_long_torn_record_is_removed", "assert last.corruptions == []"),
     ),
     Mutant(
         "a server stops accepting when it runs out of descriptors",
-        "rpc/connection.py",
+        "base/rpc/connection.py",
         "_RETRY_ACCEPT = (errno.ECONNABORTED, errno.EMFILE, errno.ENFILE,",
         "_RETRY_ACCEPT = (errno.ECONNABORTED,",
         fails(
@@ -103,28 +103,30 @@ MUTANTS = [
     ),
     Mutant(
         "answers to notifications are never read",
-        "rpc/transport.py",
+        "base/rpc/transport.py",
         "        self.read_answers()\n",
         "",
-        hangs("rpc/test_transport.py::test_notifications_never_block_the_peer", "AssertionError: the peer is blocked"),
+        hangs(
+            "base/rpc/test_transport.py::test_notifications_never_block_the_peer", "AssertionError: the peer is blocked"
+        ),
     ),
     Mutant(
         "answers are not delayed",
-        "rpc/delayed_calls.py",
+        "node/delayed_calls.py",
         "    yield from _transmit(channels.answers,",
         "    _transmit(channels.answers,",
         fails(
-            "rpc/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
+            "node/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
             'assert sum(name == "delayed" for name, _ in first) == 32',
         ),
     ),
     Mutant(
         "a put's lost message is not retransmitted",
-        "rpc/delayed_calls.py",
+        "node/delayed_calls.py",
         "        if not retransmit:\n",
         "        if True:\n",
         fails(
-            "rpc/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
+            "node/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
             'assert sum(name == "delayed" for name, _ in first) == 32',
         ),
     ),
@@ -147,18 +149,18 @@ MUTANTS = [
     ),
     Mutant(
         "a pause counts against timeouts",
-        "rpc/deadline.py",
+        "base/system/deadline.py",
         "step if was_paused else elapsed",
         "elapsed",
-        fails("rpc/test_deadline.py::test_pause_does_not_count", "assert deadline.remaining > 0.15"),
+        fails("base/system/test_deadline.py::test_pause_does_not_count", "assert deadline.remaining > 0.15"),
     ),
     Mutant(
         "waiting for a CPU counts against timeouts",
-        "rpc/fair_deadline.py",
+        "base/rpc/fair_deadline.py",
         "            if is_runnable:",
         "            if False:",
         fails(
-            "rpc/test_fair_deadline.py::test_starved_process_keeps_its_time[True]",
+            "base/rpc/test_fair_deadline.py::test_starved_process_keeps_its_time[True]",
             "assert steps_until_expiry(*waiting_for_it, pid, limit=2 * STEPS) == 2 * STEPS",
         ),
     ),

@@ -68,11 +68,11 @@ MUTANTS = [
     ),
     Mutant(
         "a pull goes on after an idle pass",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "if self._pull.pass_was_idle:",
         "if False:",
         fails(
-            "protocol/test_gossip.py::test_idle_pass_ends_an_exchange_until_the_next_interval",
+            "node/protocol/test_gossip.py::test_idle_pass_ends_an_exchange_until_the_next_interval",
             "assert (exchange.done, cluster.loops[3].in_flight)",
         ),
     ),
@@ -96,17 +96,17 @@ MUTANTS = [
         "if version.timestamp == other.timestamp:",
         "if False:",
         fails(
-            "protocol/test_session.py::test_session_guarantees[one put under two dots]",
+            "node/protocol/test_session.py::test_session_guarantees[one put under two dots]",
             'assert read(session, b"k", found) == (error or (b"v", found.timestamp))',
         ),
     ),
     Mutant(
         "a session compares only timestamps",
-        "protocol/session.py",
+        "node/protocol/session.py",
         "is_older(found, seen)",
         "found.timestamp < seen.timestamp",
         fails(
-            "protocol/test_session.py::test_session_guarantees[before, with a later timestamp]",
+            "node/protocol/test_session.py::test_session_guarantees[before, with a later timestamp]",
             'assert read(session, b"k", found) == (error or (b"v", found.timestamp))',
         ),
     ),
@@ -132,10 +132,10 @@ MUTANTS = [
     ),
     Mutant(
         "the size of a batch ignores clocks",
-        "protocol/batch.py",
+        "node/protocol/batch.py",
         " + sum(map(len, pasts))",
         "",
-        fails("protocol/test_batch.py::test_size_of_a_reply_counts_each_distinct_clock", "assert reply_bytes("),
+        fails("node/protocol/test_batch.py::test_size_of_a_reply_counts_each_distinct_clock", "assert reply_bytes("),
     ),
     Mutant(
         "a merge ignores the dots of the other side",
@@ -163,11 +163,11 @@ MUTANTS = [
     ),
     Mutant(
         "a duplicate answer is merged",
-        "protocol/peer.py",
+        "node/protocol/peer.py",
         "self.model.context.not_covered(answer.delta.writes)",
         "answer.delta.writes",
         fails(
-            "rpc/test_merge_work.py::test_writes_that_another_exchange_has_brought_are_not_merged",
+            "node/test_merge_work.py::test_writes_that_another_exchange_has_brought_are_not_merged",
             "assert receiver.model.merges == len(KEYS)",
         ),
     ),
@@ -201,21 +201,21 @@ MUTANTS = [
     ),
     Mutant(
         "an empty chunk ends an exchange",
-        "protocol/gossip_loop.py",
+        "node/protocol/gossip_loop.py",
         "if writes and all(",
         "if all(",
         fails(
-            "protocol/test_gossip.py::test_empty_chunk_does_not_end_an_exchange",
+            "node/protocol/test_gossip.py::test_empty_chunk_does_not_end_an_exchange",
             "assert len(cluster.peers[2].model.siblings()) == 20",
         ),
     ),
     Mutant(
         "a merge is computed again under the lock",
-        "rpc/exchanges.py",
+        "node/exchanges.py",
         "time.monotonic(), plan)",
         "time.monotonic())",
         fails(
-            "rpc/test_merge_work.py::test_merge_runs_outside_the_lock_in_counted_steps",
+            "node/test_merge_work.py::test_merge_runs_outside_the_lock_in_counted_steps",
             "peer.model.merges - merges",
         ),
     ),

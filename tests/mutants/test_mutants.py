@@ -33,7 +33,7 @@ from mutants.mutant import Catcher, Mutant
 from support import forking
 from support.sources import FOLDERS, link
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.grading.running.folders import visible_entries
 
 SCHEDULES = ROOT / "tests" / "schedules"

@@ -24,7 +24,7 @@ import pytest
 from support import forking
 
 from daadkvs import Run
-from tools.dev import driver
+from scripts.dev import driver
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]

@@ -17,9 +17,9 @@ from submissions import variants
 from support.cases import run_variant
 from support.grades import CORRECT, SCRIPT, grade, hand_in, marks
 
-from formats.commands import Command
+from base.formats.commands import Command
 from scripts.assignment import main
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 from tools.grading.bug_search.portable import MARKER
 from tools.grading.hidden_tests import hidden_scripts
 from tools.grading.judging.case import Case

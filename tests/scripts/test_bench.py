@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from scripts.bench import Calibration, calibrate, warning
-from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
-from tools.dev.comparison import compare
-from tools.dev.driver import ROOT
-from tools.dev.measure import Row, cpu_seconds
-from tools.dev.release_comparison import ALIASES, comparison_names, name_goal, workloads
-from tools.dev.tool_benchmarks import SHAPES, measure_shape
+from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
+from scripts.dev.comparison import compare
+from scripts.dev.driver import ROOT
+from scripts.dev.measure import Row, cpu_seconds
+from scripts.dev.release_comparison import ALIASES, comparison_names, name_goal, workloads
+from scripts.dev.tool_benchmarks import SHAPES, measure_shape
 
 pytestmark = pytest.mark.long
 

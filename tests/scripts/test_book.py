@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from scripts import book
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = [
     pytest.mark.long,

@@ -17,7 +17,7 @@ from support.histories import (
     to_jsonl,
 )
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 
 CHECK = (sys.executable, str(ROOT / "scripts" / "check.py"))
 

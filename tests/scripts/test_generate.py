@@ -19,8 +19,8 @@ from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 
 from checking.history.verdict import check
+from scripts.dev.driver import ROOT, run
 from scripts.generate import add_options
-from tools.dev.driver import ROOT, run
 from tools.workload import WorkloadPlan
 
 GENERATE = (sys.executable, str(ROOT / "scripts" / "generate.py"))

@@ -10,7 +10,7 @@ import pytest
 from support import forking
 from support.pages import data_of
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 
 @pytest.mark.long

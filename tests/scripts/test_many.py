@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from support import forking
 
-from tools.dev.driver import ROOT, run
+from scripts.dev.driver import ROOT, run
 
 MANY = [sys.executable, str(ROOT / "scripts" / "many.py")]
 UP = "joinServer 0\njoinClient 5 0\n"

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 from support import forking
 
-from rpc.process_table import children
-from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
+from base.system.process_table import children
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 
 def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
@@ -81,7 +81,7 @@ def test_missing_package_advice_quotes_the_python(checkout: Path) -> None:
     (checkout / ".venv").unlink()
     python = checkout / "python"
     python.symlink_to(sys.executable)
-    command = [python, "-c", "from scripts.shared import need; need('absent', 'requirements-book.txt')"]
+    command = [python, "-c", "from tools.cli.shared import need; need('absent', 'requirements-book.txt')"]
     done = subprocess.run(command, cwd=checkout, capture_output=True, text=True, timeout=LIMIT_SECONDS)
     assert shlex.split(done.stderr.partition(" is missing: ")[2])[:3] == [str(python), "-m", "pip"]
 

@@ -1,4 +1,4 @@
-"""Each program that writes applies the rule of formats/output_paths.py, before any work."""
+"""Each program that writes applies the rule of control/output_paths.py, before any work."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from support import forking
 from support.terminal import Terminal
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
 IS_INPUT = "the output would overwrite an input of this run"

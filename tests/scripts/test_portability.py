@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from support.elsewhere import environment
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 

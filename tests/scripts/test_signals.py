@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 from support.grades import SCRIPT, grade, hand_in
 
-from rpc.process_table import activity, children, descendants
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, send_signal, state, wait_until
+from base.system.process_table import activity, children, descendants
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run_directory, send_signal, state, wait_until
 
 pytestmark = pytest.mark.long
 

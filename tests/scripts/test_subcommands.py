@@ -15,8 +15,8 @@ from support import forking
 from support.checkouts import SCRIPT, make, needs_venv
 from support.examples import assert_examples_work
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 from scripts.subcommands import PROGRAMS
-from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 pytestmark = pytest.mark.long
 

@@ -20,8 +20,8 @@ from submissions import variants
 from support import forking
 from support.grades import SCRIPT, hand_in, own_network
 
-from rpc.process_table import HAS_PROC
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from base.system.process_table import HAS_PROC
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from support.grades import SCRIPT, hand_in, require_namespaces
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = [
     pytest.mark.long,

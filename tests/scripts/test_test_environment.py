@@ -13,9 +13,9 @@ import pytest
 from support import elsewhere, forking
 from support.grades import SCRIPT, hand_in, link_to, require_namespaces, special_files
 
-from rpc import process_table
-from rpc.deadline import Deadline
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from base.system import process_table
+from base.system.deadline import Deadline
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.intake.interpreters import shell_command
 
 OPTIONS = ["--tests", "suite", "--scripts", "0", "--shrink-time", "0"]

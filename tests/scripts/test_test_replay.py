@@ -10,7 +10,7 @@ import pytest
 from support import forking
 from support.grades import hand_in
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 

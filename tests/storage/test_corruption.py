@@ -24,11 +24,11 @@ from support.incarnations import (
 )
 
 import storage
+from base.formats import wal
+from base.formats.delta import unpack_delta
+from base.formats.messages import Write
+from base.formats.wal import StorageError
 from checking.simulator.nodes import Background
-from formats import wal
-from formats.delta import unpack_delta
-from formats.messages import Write
-from formats.wal import StorageError
 from model import Model
 from storage import Storage
 from vector_clock import Replica

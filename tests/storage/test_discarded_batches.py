@@ -12,9 +12,9 @@ import pytest
 from support.incarnations import Folders, Incarnation, files
 from support.power_loss import PowerLossDisk
 
-from formats.delta import pack_delta
-from formats.messages import Operation
-from formats.wal import StorageError
+from base.formats.delta import pack_delta
+from base.formats.messages import Operation
+from base.formats.wal import StorageError
 from model import Model
 from storage import Storage, cut_batch
 from vector_clock import Replica

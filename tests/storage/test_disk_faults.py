@@ -19,7 +19,7 @@ import pytest
 from support.batches import PADDING
 
 from control.data_directory import DataDirectory
-from tools.dev.driver import ROOT, MasterProcess, Result, run, wait_until
+from scripts.dev.driver import ROOT, MasterProcess, Result, run, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -361,7 +361,7 @@ def test_search_for_a_header_stays_in_the_scanned_part(disks: Disks, tmp_path: P
     log.parent.mkdir()
     log.write_bytes(b"x" * (1 << 20))
     disks.partly_unreadable(log.parent, tmp_path / "image", 1 << 19)
-    scan = f"from formats.wal import Path, Scan; print(*Scan(Path({str(log)!r}), part=slice(4096)).corruptions)"
+    scan = f"from base.formats.wal import Path, Scan; print(*Scan(Path({str(log)!r}), part=slice(4096)).corruptions)"
     printed = subprocess.check_output([sys.executable, "-c", scan], cwd=ROOT, text=True)
     assert printed == f"{log}: offset 0: no valid record header\n"
 

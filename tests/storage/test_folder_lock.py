@@ -11,7 +11,7 @@ import pytest
 from support.errors import store_in_use
 from support.incarnations import OPEN, run_python
 
-from formats.wal import StorageError
+from base.formats.wal import StorageError
 from storage import Storage
 
 

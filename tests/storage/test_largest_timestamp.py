@@ -13,8 +13,8 @@ from support.models import UnloggedModel
 
 import storage
 from checking.simulator.nodes import Background
+from scripts.dev.driver import ROOT
 from storage import largest_timestamp
-from tools.dev.driver import ROOT
 from vector_clock import Replica
 
 FAR = 1 << 50

@@ -16,11 +16,11 @@ from support.incarnations import EMPTY, TIME, Folders, Incarnation, assert_safe,
 from support.models import UnloggedModel
 from support.power_loss import PowerLossDisk
 
+from base.formats.delta import unpack_delta
+from base.formats.messages import Write
+from base.formats.wal import RecordKind, Scan, StorageError
 from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
-from formats.delta import unpack_delta
-from formats.messages import Write
-from formats.wal import RecordKind, Scan, StorageError
 from storage import TIMESTAMP_BYTES, cut_batch, sync_logs
 from vector_clock import Replica
 

@@ -9,8 +9,8 @@ import pytest
 from support.incarnations import Incarnation, files, flip, peer_of
 from support.power_loss import PowerLossDisk
 
+from base.formats.wal import StorageError
 from checking.simulator.nodes import Background
-from formats.wal import StorageError
 
 pytestmark = pytest.mark.usefixtures("eager")
 

@@ -19,13 +19,13 @@ from support.models import UnloggedModel
 
 import model as model_module
 import storage
+from base.formats import wal
+from base.formats.delta import unpack_delta
+from base.formats.wal import StorageError
 from checking.simulator.nodes import Background
-from formats import wal
-from formats.delta import unpack_delta
-from formats.wal import StorageError
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from server import Server, ServerOptions
 from storage import Storage, cut_batch
-from tools.dev.driver import LIMIT_SECONDS, ROOT
 from vector_clock import Replica
 
 # -- restarts ----------------------------------------------------------------------------------------------

@@ -10,11 +10,11 @@ import pytest
 from support.incarnations import Folders, Incarnation, data_file, files
 from support.power_loss import PowerLossDisk
 
-from formats.delta import unpack_delta
-from formats.messages import Operation
-from formats.wal import FORMAT, MAGIC, Scan, StorageError, create_file
+from base.formats.delta import unpack_delta
+from base.formats.messages import Operation
+from base.formats.wal import FORMAT, MAGIC, Scan, StorageError, create_file
+from scripts.dev.driver import ROOT
 from storage import Storage
-from tools.dev.driver import ROOT
 from vector_clock import Causality, clock_of
 
 STORES = sorted((ROOT / "tests/promises/stored/4a4d5ae").glob("**/server-?"))

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations
 from typing import NamedTuple
 
-from formats.commands import Command
+from base.formats.commands import Command
 
 DEPENDENCIES = {5: 7, 6: 8}
 """Only a put or get adds dependencies; carrying a write does not."""

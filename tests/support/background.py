@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from contextlib import contextmanager
 
-from tools.dev.driver import LIMIT_SECONDS, run_directory
+from scripts.dev.driver import LIMIT_SECONDS, run_directory
 
 
 @contextmanager

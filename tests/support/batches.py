@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from protocol.batch_planner import EARLY_LINES
-from rpc.tracing import count_batches
-from tools.dev.driver import MasterProcess, Result, run
+from base.diagnostics.tracing import count_batches
+from node.protocol.batch_planner import EARLY_LINES
+from scripts.dev.driver import MasterProcess, Result, run
 
 PADDING = "\n" * EARLY_LINES
 """In a script that starts with this, any two consecutive puts or gets form a batch."""

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tools.dev.browser import NoBrowserError, launched, started_playwright
+from scripts.dev.browser import NoBrowserError, launched, started_playwright
 
 
 @pytest.fixture(scope="session")

@@ -12,7 +12,7 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from tools.dev.topology import Topology
+from scripts.dev.topology import Topology
 
 Held = tuple[tuple[int, int], ...]
 """(server, version), sorted."""

@@ -13,7 +13,7 @@ from itertools import permutations
 from random import Random
 from typing import NamedTuple
 
-from tools.dev.topology import Topology
+from scripts.dev.topology import Topology
 
 MAX_STATES = 15_000
 

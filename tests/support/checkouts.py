@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support.sources import HIDDEN_OR_COMPILED, copy_sources, link
-from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = b"joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgpack
 
-from formats.messages import Columns, Operation
+from base.formats.messages import Columns, Operation
 from vector_clock import NodeClock
 
 

@@ -10,7 +10,7 @@ from typing import NoReturn
 
 import pytest
 
-from tools.dev.driver import ROOT, run
+from scripts.dev.driver import ROOT, run
 
 COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if path.with_suffix(".out").is_file())
 """The scripts of the pairs. One without its output fails its own test, and no other."""

@@ -56,7 +56,7 @@ def environment(folder: Path, is_macos: bool = True) -> Path:
     import shutil
     import venv
 
-    from console.environment import OPTIONAL
+    from base.environment import OPTIONAL
 
     for package in OPTIONAL:  # without them, programs would leave this environment for .venv
         import_module(package)

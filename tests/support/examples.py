@@ -7,7 +7,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from tools.dev.driver import LIMIT_SECONDS
+from scripts.dev.driver import LIMIT_SECONDS
 
 
 def assert_examples_work(command: list[str], folder: Path, path: Path | None = None) -> None:

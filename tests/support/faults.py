@@ -7,8 +7,8 @@ import sys
 import termios
 from pathlib import Path
 
-from rpc.process_table import descendants, read, threads
-from tools.dev.driver import ROOT, MasterProcess, Output, wait_until
+from base.system.process_table import descendants, read, threads
+from scripts.dev.driver import ROOT, MasterProcess, Output, wait_until
 
 
 def wait_until_read(master: MasterProcess) -> None:

@@ -28,8 +28,8 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support import fork_server
-from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 PIPE_BYTES = 1 << 16 if sys.platform == "linux" else select.PIPE_BUF
 """How much an empty pipe takes without blocking."""
@@ -171,7 +171,7 @@ def _modules_of(argv: list[str], terminal: bool) -> Sequence[str]:
         return ()
     program = Path(argv[1])
     if program == ROOT / "master.py":
-        return (*MASTER_MODULES, "console.prompt") if terminal else MASTER_MODULES
+        return (*MASTER_MODULES, "control.console.interactive.prompt") if terminal else MASTER_MODULES
     return (f"scripts.{program.stem}",) if program.parent == ROOT / "scripts" else ()
 
 

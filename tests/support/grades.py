@@ -19,8 +19,8 @@ from typing import Any
 
 import pytest
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support import forking
-from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 CORRECT = 'print("a:b")\n'

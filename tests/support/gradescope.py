@@ -11,8 +11,8 @@ import zipfile
 from pathlib import Path
 from typing import Any
 
+from scripts.dev.driver import LIMIT_SECONDS
 from support.grades import grade, like_docker
-from tools.dev.driver import LIMIT_SECONDS
 from tools.grading.intake.interpreters import base_python
 
 IS_ROOT = os.geteuid() == 0

@@ -15,12 +15,12 @@ from pathlib import Path
 
 import pytest
 
+from scripts.dev.lab import LabHost, why_no_lab
+from scripts.dev.lab_cluster import LabCluster
+from scripts.dev.lab_dask import dask_lab
+from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
 from support import unauthenticated
 from support.unauthenticated import Attempt
-from tools.dev.lab import LabHost, why_no_lab
-from tools.dev.lab_cluster import LabCluster
-from tools.dev.lab_dask import dask_lab
-from tools.dev.lab_ssh import ssh_lab, why_no_ssh
 
 BACKENDS = ("ssh", "dask")
 

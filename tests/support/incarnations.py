@@ -18,13 +18,13 @@ from concurrent.futures import Executor
 from functools import partial
 from pathlib import Path
 
+from base.formats.delta import pack_delta, unpack_delta
+from base.formats.messages import Operation, Write
 from checking.simulator.nodes import Background
-from formats.delta import pack_delta, unpack_delta
-from formats.messages import Operation, Write
 from model import Model, Pull
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from storage import Storage
 from support.models import UnloggedModel
-from tools.dev.driver import LIMIT_SECONDS, ROOT
 from vector_clock import NodeClock, Replica
 
 TIME = itertools.count(1)
@@ -245,7 +245,7 @@ from pathlib import Path
 
 from control.data_directory import DataDirectory
 from storage import Storage
-from formats.wal import StorageError
+from base.formats.wal import StorageError
 from storage import cut_batch
 
 folder = Path(sys.argv[2])

@@ -4,7 +4,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from control.run_directory import stores_prefix
+from base.processes.run_directory import stores_prefix
 
 
 def remove_run_folders(directory: Path) -> None:

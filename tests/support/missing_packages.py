@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from console import environment
+from base import environment
 
 PACKAGES = (*environment.OPTIONAL, "charset_normalizer", "hypothesis", "jsonschema", "pyte")
 

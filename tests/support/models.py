@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from formats.messages import Operation, Write
+from base.formats.messages import Operation, Write
 from model import Model
 from vector_clock import NodeClock, clock_of
 

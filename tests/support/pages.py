@@ -10,8 +10,8 @@ import zlib
 from pathlib import Path
 from typing import Any
 
+from scripts.dev.driver import ROOT
 from support import forking
-from tools.dev.driver import ROOT
 
 
 def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:

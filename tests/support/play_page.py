@@ -8,9 +8,9 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
+from scripts.dev.driver import LIMIT_SECONDS
 from support.clicks import EVENT_CLOCK
 from support.playing import PlayProcess
-from tools.dev.driver import LIMIT_SECONDS
 from tools.play.lessons import catalogue
 
 LECTURE = {"width": 1280, "height": 800}

@@ -12,10 +12,10 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from scripts.dev.driver import wait_until
 from support.pages import wait_for_frame
 from support.play_page import BRANCH_UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
-from tools.dev.driver import wait_until
 from tools.play.live_script import DONE, HEADER, WAITING
 
 SLOW_PUT = "put 51 tea slow"

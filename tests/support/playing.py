@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 from support import forking
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 from tools.play.live_script import DONE, RUNNING, WAITING
 
 PLAY = (sys.executable, str(ROOT / "scripts" / "play.py"))

@@ -7,8 +7,8 @@ import subprocess
 import tomllib
 from pathlib import Path
 
+from scripts.dev.driver import ROOT
 from scripts.subcommands import PROGRAMS
-from tools.dev.driver import ROOT
 
 _TOOLS = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]
 _BUILD = _TOOLS["hatch"]["build"]

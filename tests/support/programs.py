@@ -7,7 +7,7 @@ from typing import Any
 
 import jsonschema
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 SCHEMA = json.loads((ROOT / "docs" / "json.schema.json").read_text())
 _VALIDATOR = jsonschema.Draft202012Validator(SCHEMA)

@@ -10,8 +10,8 @@ import json
 from random import Random
 from typing import Any
 
+from scripts.dev.topology import Topology
 from support.histories import HistoryWriter, to_jsonl
-from tools.dev.topology import Topology
 
 KEYS = ("a", "b")
 

@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from scripts.dev import browser
+from scripts.dev.driver import ROOT, run
 from support.clicks import EVENT_CLOCK
 from support.pages import report
-from tools.dev import browser
-from tools.dev.driver import ROOT, run
 
 LESSON_SCRIPT = ROOT / "tests" / "tools" / "report" / "sessions.txt"
 

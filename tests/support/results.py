@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tools.dev.driver import Result
+from scripts.dev.driver import Result
 
 
 def assert_silent(result: Result) -> None:

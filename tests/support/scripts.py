@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 
+from scripts.dev.driver import ROOT
 from support import forking
-from tools.dev.driver import ROOT
 
 SESSIONS = """\
 joinServer 0

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tools.dev.driver import (
+from scripts.dev.driver import (
     MasterProcess,
     processes,
     run_directory,

@@ -16,8 +16,8 @@ from subprocess import DEVNULL, PIPE, Popen, TimeoutExpired
 
 import pytest
 
+from scripts.dev.driver import command, run_directory, wait_until
 from support.background import running
-from tools.dev.driver import command, run_directory, wait_until
 
 SCRIPT = b"""\
 joinServer 0
@@ -79,7 +79,7 @@ def find_crash(options: list[str]) -> str | None:
 
 
 def redirect_bug_file(master: Popen[bytes], target: Path) -> None:
-    """Make the run's file `bug` (see rpc/debugging.py) a link to *target*, which outlasts the run directory.
+    """Link the run's file `bug` (base/diagnostics/debugging.py) to *target*, which outlasts the run directory.
 
     Only that file tells an uncaught exception from a traceback that the code prints on purpose.
     """

@@ -6,7 +6,7 @@ import os
 import shutil
 from pathlib import Path
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 """The packages in the checkout, including a user's own, which changed code may import."""

@@ -17,8 +17,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
+from scripts.dev.driver import LIMIT_SECONDS, Result, command, processes, run_directory
 from support import forking
-from tools.dev.driver import LIMIT_SECONDS, Result, command, processes, run_directory
 
 TIMEOUT_SECONDS = 1.0
 

@@ -6,7 +6,7 @@ from collections.abc import Generator
 
 import pytest
 
-from tools.dev import driver
+from scripts.dev import driver
 
 SHOWN_CHARACTERS = 4000
 """How much is shown of each end of a long text."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from tools.dev.driver import ROOT, MasterProcess
-from tools.dev.lab_cluster import LabCluster
+from scripts.dev.driver import ROOT, MasterProcess
+from scripts.dev.lab_cluster import LabCluster
 
 RECORDER = """
 import fcntl, os
@@ -23,10 +23,10 @@ os.fsync = fsync
 MASTER = f"""
 import sys
 sys.path.insert(0, {str(ROOT)!r})
-import master, rpc.forking, rpc.spawner, server
+import master, base.processes.forking, base.processes.spawner, server
 if sys.platform == "darwin":
-    from tools.dev.master_with_titles import record_title
-    rpc.forking.setproctitle = record_title
+    from scripts.dev.master_with_titles import record_title
+    base.processes.forking.setproctitle = record_title
 """
 
 NO_PERIODIC_SYNC = "server.SYNC_SECONDS = 1e6\n"

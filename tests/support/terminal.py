@@ -19,10 +19,10 @@ from types import TracebackType
 import pyte
 import pytest
 
-from console.environment import OPTIONAL
+from base.environment import OPTIONAL
+from scripts.dev.driver import LIMIT_SECONDS, command_with_titles, processes, run_directory, send_signal, wait_until
 from support import forking
 from support.leftovers import remove_run_folders
-from tools.dev.driver import LIMIT_SECONDS, command_with_titles, processes, run_directory, send_signal, wait_until
 
 PROMPT = "daadkvs> "
 USER_VARIABLES = ("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY")

@@ -7,9 +7,9 @@ import shutil
 import signal
 from pathlib import Path
 
+from scripts.dev.driver import ROOT, MasterProcess, wait_until
 from support.batches import PADDING
 from support.command_pairs import COMMAND_FILES
-from tools.dev.driver import ROOT, MasterProcess, wait_until
 
 TRANSCRIPTS = sorted((ROOT / "tests" / "transcripts").glob("[!.]*.txt"))
 

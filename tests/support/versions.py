@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from hypothesis import strategies as st
 
-from formats.messages import Write
+from base.formats.messages import Write
 from vector_clock import Dot, Replica, VectorClock, Version
 
 History = tuple[list[Write], dict[Write, frozenset[Write]]]

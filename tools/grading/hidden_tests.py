@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
 from typing import NamedTuple
 
-from formats.commands import Command
+from base.formats.commands import Command
 from tools.grading.bug_search.portable import Commands
 from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
 from tools.grading.judging.settings import GENERATED_TAG, CaseSettings, parse_settings

@@ -11,7 +11,7 @@ from itertools import combinations, count, pairwise
 from random import Random
 from string import ascii_letters, digits
 
-from formats.commands import Command, CommandName
+from base.formats.commands import Command, CommandName
 from tools.grading.bug_search.portable import Commands, make_portable
 from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS, ScriptRules
 

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from functools import cache
 from typing import NamedTuple, assert_never
 
-from formats.commands import Command
+from base.formats.commands import Command
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import ERR_DEP, ERR_KEY
 from tools.grading.judging.output import ParsedOutput

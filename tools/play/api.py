@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from control import grammar
-from control.advice import suggest_fix
-from formats.commands import UnsupportedCommandError, is_command_name
-from formats.text import NotTextError, clean, is_blank_or_comment, printable
+from base.formats.commands import UnsupportedCommandError, is_command_name
+from base.system.text import NotTextError, clean, is_blank_or_comment, printable
+from control.language import grammar
+from control.language.advice import suggest_fix
 from tools.play import goals, lessons
 from tools.play.live_cluster import Json
 from tools.play.live_script import LiveScript

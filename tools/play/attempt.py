@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from control import grammar
-from formats.commands import CommandName
-from protocol.shaping import Shape
+from base.formats.commands import CommandName
+from control.language import grammar
+from node.protocol.shaping import Shape
 from router import find_partitions
 from tools.play.live_cluster import Json, held_versions
 

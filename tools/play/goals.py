@@ -20,8 +20,8 @@ from functools import lru_cache, partial
 from itertools import chain, combinations, takewhile
 from typing import NamedTuple
 
+from base.system.text import listed, printable
 from checking.outcomes.analysis import Outcomes, outcomes
-from formats.text import listed, printable
 from tools.play.attempt import Attempt, State, Step
 from tools.play.lessons import Exercise
 from tools.play.live_cluster import MAX_VALUE_LENGTH, Json

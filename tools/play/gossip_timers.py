@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 
-from protocol.gossip_timer import GossipTimer
+from node.protocol.gossip_timer import GossipTimer
 
 
 class GossipTimers:

@@ -16,9 +16,9 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
-from control import grammar
-from control.examples import DIRECTION, EXAMPLES, example_names
-from formats.text import capital, is_blank_or_comment, stripped
+from base.system.text import capital, is_blank_or_comment, stripped
+from control.language import grammar
+from control.language.examples import DIRECTION, EXAMPLES, example_names
 
 ANSWER = "# Answer:"
 EXERCISE = "# Exercise: "

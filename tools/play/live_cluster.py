@@ -39,7 +39,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, assert_never
 
-from control import grammar
+from control.language import grammar
 from daadkvs import Run
 from tools.play.gossip_timers import GossipTimers
 

@@ -28,7 +28,7 @@ from functools import partial
 from uuid import uuid4
 
 from daadkvs import DaadkvsError, Run
-from protocol.gossip_timer import INTERVAL_SECONDS
+from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
 from tools.play.live_cluster import Json, LiveCluster
 from tools.play.original_lesson import OriginalLesson

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from control.examples import DIRECTION
+from control.language.examples import DIRECTION
 from tools.play import lessons
 
 

@@ -29,9 +29,9 @@ from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
+from base.formats.commands import UnsupportedCommandError
+from base.system.text import NotTextError, capital
 from daadkvs import DaadkvsError
-from formats.commands import UnsupportedCommandError
-from formats.text import NotTextError, capital
 from tools.play.api import InputError, PlayApi
 from tools.play.live_cluster import Json
 

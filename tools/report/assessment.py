@@ -11,9 +11,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args
 
-from control import grammar
-from control.examples import DIRECTION
-from formats.text import clean, is_blank_or_comment, lines_of, read_file, shown, stripped
+from base.system.text import clean, is_blank_or_comment, lines_of, read_file, shown, stripped
+from control.language import grammar
+from control.language.examples import DIRECTION
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400

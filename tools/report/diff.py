@@ -12,9 +12,9 @@ from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any
 
+from base.formats.omissions import excerpts, first_difference
+from base.system.text import SHOWN_BYTES, shown
 from control.explain import format_key, format_value
-from formats.omissions import excerpts, first_difference
-from formats.text import SHOWN_BYTES, shown
 from tools.report.timeline import RunTimeline, ScriptLine, StoreChange
 
 MAX_ALIGNED_LINES = 3_000

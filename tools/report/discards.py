@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgpack
 
-from rpc.tracing import TraceEvent
+from base.diagnostics.tracing import TraceEvent
 from tools.report.timeline import MASTER
 
 PREPARED = "prepared"

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from formats.messages import Write
+from base.formats.messages import Write
 from vector_clock import VectorClock
 
 

@@ -10,10 +10,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import assert_never
 
+from base.formats.causes import Cause
+from base.formats.commands import Command
+from base.system.text import capital
 from control.explain import DataLoss, Dependency, GetFacts, HeldWrite, Outage, explain, in_line
-from formats.causes import Cause
-from formats.commands import Command
-from formats.text import capital
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
 
 

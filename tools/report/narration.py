@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import assert_never
 
+from base.formats.commands import Command
+from base.system.text import capital, listed, shown
 from control.explain import format_key, format_value, in_line
-from formats.commands import Command
-from formats.text import capital, listed, shown
 from tools.report.siblings import describe_conflict, list_some, list_values
 from tools.report.timeline import FAILURES, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 

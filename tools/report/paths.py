@@ -12,8 +12,8 @@ from itertools import count
 from pathlib import PurePath
 from typing import Any
 
-from control.examples import EXAMPLES, SCRIPT_ENDING
-from rpc.tracing import TraceEvent, Traces
+from base.diagnostics.tracing import TraceEvent, Traces
+from control.language.examples import EXAMPLES, SCRIPT_ENDING
 from tools.report.timeline import MASTER
 
 _FOLDERS = re.compile(r"""(?<![^\s("'=,])/(?:(?:(?!: | /)[^/\n])+/+)+(?=\S)""")

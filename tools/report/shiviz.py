@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Mapping
 
-from rpc.tracing import TraceEvent, with_vector_clocks
+from base.diagnostics.tracing import TraceEvent, with_vector_clocks
 from tools.report.paths import hide_paths
 
 SHIVIZ_PARSER = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"

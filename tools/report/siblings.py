@@ -11,9 +11,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from functools import cache
 
-from formats.messages import Write, shown_once
-from formats.omissions import abridged
-from formats.text import listed
+from base.formats.messages import Write, shown_once
+from base.formats.omissions import abridged
+from base.system.text import listed
 from model import merge
 from tools.report.timeline import Conflict, RunTimeline
 from vector_clock import CausalOrder, rank

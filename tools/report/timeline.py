@@ -12,9 +12,9 @@ from itertools import chain, count
 from operator import itemgetter
 from typing import Literal, NamedTuple, assert_never
 
+from base.formats import output
+from base.formats.commands import Command
 from control.trace_events import TracedProblem
-from formats import output
-from formats.commands import Command
 from vector_clock import Causality, Replica, VectorClock, Version
 
 MASTER = "master"
@@ -78,7 +78,7 @@ class TimelineEvent:
     time: float
     """Microseconds since the run began."""
     kind: str
-    """The name of the event, as in rpc/tracing.py."""
+    """The name of the event, as in base/diagnostics/tracing.py."""
     ordinal: int
     """The event's number in its process's trace, which is that process's entry in the tracing clock."""
     position: int = 0

@@ -28,8 +28,8 @@ from support.histories import (
 from support.random_histories import RandomRun, puzzle, tamper
 
 from checking.history.verdict import Verdict, check
-from tools.dev.driver import run
-from tools.dev.random_scripts import random_script
+from scripts.dev.driver import run
+from scripts.dev.random_scripts import random_script
 
 # -- real runs ---------------------------------------------------------------------------------------------
 

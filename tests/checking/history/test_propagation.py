@@ -24,7 +24,7 @@ from checking.history import reasons
 from checking.history.propagation import KeyConstraints, KeyLog, Steps
 from checking.history.timeline import Timeline
 from checking.history.verdict import check
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 
 def two_paths(relays: list[int]) -> list[dict[str, Any]]:

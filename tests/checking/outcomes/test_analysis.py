@@ -19,7 +19,7 @@ from support.brute_force_outcomes import TooManyStatesError, every_output, tiny_
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import schedule_of, text
 from checking.outcomes.schedules import play
-from tools.dev.driver import ROOT, MasterProcess, run
+from scripts.dev.driver import ROOT, MasterProcess, run
 from tools.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 
 RUNS_PER_SEED = 5

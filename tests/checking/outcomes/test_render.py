@@ -17,8 +17,8 @@ from support import forking
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import page, text
-from tools.dev.browser import opened
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.browser import opened
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 

@@ -6,7 +6,7 @@ import pytest
 
 import router
 from checking.simulator.measurements import TOPOLOGIES, measure_gossip, measure_stabilize, measure_staleness, topology
-from protocol.shaping import Shape
+from node.protocol.shaping import Shape
 
 
 def test_latency_per_hop() -> None:

@@ -13,8 +13,8 @@ from support import forking
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, WEIGHTS, check_seed, check_seeds, decode
 from checking.simulator.simulation import ScheduleStep, Simulation, small_limits
+from scripts.dev.driver import ROOT
 from scripts.simulate import replay
-from tools.dev.driver import ROOT
 
 SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("[!.]*.txt"))
 

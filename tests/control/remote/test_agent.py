@@ -16,15 +16,16 @@ from pathlib import Path
 
 import pytest
 
+from base.processes.run_directory import checkout_hash
+from base.rpc import tls
+from base.system import process_table
+from base.system.files import Lock
 from control.remote import bootstrap
 from control.remote.agent import MASTER_SECONDS, AgentConfig
 from control.remote.bundle import build_bundle
 from control.remote.ssh_hosts import PROGRAM
-from control.run_directory import checkout_hash
-from formats.files import Lock
-from rpc import process_table, tls
-from tools.dev.driver import LIMIT_SECONDS, send_signal, state, wait_until
-from tools.dev.lab import only_child
+from scripts.dev.driver import LIMIT_SECONDS, send_signal, state, wait_until
+from scripts.dev.lab import only_child
 
 pytestmark = pytest.mark.long
 

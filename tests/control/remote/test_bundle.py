@@ -24,7 +24,7 @@ IMPORTING = """
 import json, sys
 sys.path[:] = json.loads(sys.argv[1])
 from control.remote import agent
-import client, watchdog, protocol.shaping, storage, rpc.tls, msgpack
+import client, watchdog, node.protocol.shaping, storage, base.rpc.tls, msgpack
 own = {name: str(module.__file__) for name, module in sys.modules.items() if getattr(module, "__file__", None)}
 print(json.dumps([own, msgpack.Packer.__module__]))
 """

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from tools.dev.chaos import EPOCHS, run_rounds
-from tools.dev.lab_chaos import ClusterRound
-from tools.dev.lab_dask import LabDaskCluster
+from scripts.dev.chaos import EPOCHS, run_rounds
+from scripts.dev.lab_chaos import ClusterRound
+from scripts.dev.lab_dask import LabDaskCluster
 
 pytestmark = pytest.mark.long
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from rpc import process_table
-from tools.dev.driver import ROOT, MasterProcess, run, send_signal, state, wait_until
-from tools.dev.lab_dask import write_credentials
+from base.system import process_table
+from scripts.dev.driver import ROOT, MasterProcess, run, send_signal, state, wait_until
+from scripts.dev.lab_dask import write_credentials
 
 pytestmark = pytest.mark.long
 

@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from tools.dev.driver import run
-from tools.dev.lab_cluster import LabMasterProcess, run_on
-from tools.dev.lab_dask import LabDaskCluster
+from scripts.dev.driver import run
+from scripts.dev.lab_cluster import LabMasterProcess, run_on
+from scripts.dev.lab_dask import LabDaskCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", ["dask"], indirect=True)]
 

@@ -21,11 +21,11 @@ from support.errors import not_running, store_unreachable
 from support.hosts import BACKENDS
 from support.terminal import Terminal
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
-from tools.dev.lab import LabHost, only_child
-from tools.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
-from tools.dev.lab_dask import LabDaskCluster
-from tools.dev.lab_ssh import SshCluster
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
+from scripts.dev.lab import LabHost, only_child
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
+from scripts.dev.lab_dask import LabDaskCluster
+from scripts.dev.lab_ssh import SshCluster
 
 pytestmark = pytest.mark.long
 

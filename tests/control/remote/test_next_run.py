@@ -19,9 +19,9 @@ from random import Random
 import pytest
 from support.hosts import BACKENDS, WORKERS
 
-from tools.dev.driver import LIMIT_SECONDS, command, wait_until
-from tools.dev.lab import only_child
-from tools.dev.lab_cluster import LabCluster, run_on
+from scripts.dev.driver import LIMIT_SECONDS, command, wait_until
+from scripts.dev.lab import only_child
+from scripts.dev.lab_cluster import LabCluster, run_on
 
 pytestmark = pytest.mark.long
 

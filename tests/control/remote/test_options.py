@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
-from tools.dev.lab import Lab
-from tools.dev.lab_dask import TlsFiles, write_credentials
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
+from scripts.dev.lab import Lab
+from scripts.dev.lab_dask import TlsFiles, write_credentials
 
 pytestmark = pytest.mark.long
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from support.errors import directory_in_use, store_in_use, store_unreachable
 
+from base.formats.wal import StorageError
 from control.data_directory import DataDirectory
-from formats.wal import StorageError
-from tools.dev.driver import MasterProcess, Result, run
-from tools.dev.lab_ssh import SshCluster
+from scripts.dev.driver import MasterProcess, Result, run
+from scripts.dev.lab_ssh import SshCluster
 
 
 def test_hosts_file_round_trip(tmp_path: Path) -> None:

@@ -13,12 +13,12 @@ import pytest
 
 pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.txt")
 
+from base.rpc import tls, transport
 from control.membership import ServerEntry
 from control.probing import probe_servers
 from control.remote.certificates import CertificateAuthority
 from control.remote.host import RemoteHost
-from rpc import tls, transport
-from tools.dev.driver import LIMIT_SECONDS
+from scripts.dev.driver import LIMIT_SECONDS
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="runs on several machines need Linux")
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import ROOT, run, wait_until
-from tools.dev.lab import Lab, LabHost
+from scripts.dev.driver import ROOT, run, wait_until
+from scripts.dev.lab import Lab, LabHost
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("needs_dask_lab")]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tools.dev.driver import run
-from tools.dev.lab_ssh import SshCluster
+from scripts.dev.driver import run
+from scripts.dev.lab_ssh import SshCluster
 
 
 @pytest.mark.long

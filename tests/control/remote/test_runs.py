@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from support.hosts import BACKENDS, parametrize_backends
 
-from rpc import tracing
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
-from tools.dev.lab_cluster import (
+from base.diagnostics import tracing
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
+from scripts.dev.lab_cluster import (
     LabCluster,
     LabMasterProcess,
     run_on,

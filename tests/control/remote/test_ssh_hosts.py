@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import MasterProcess, Result, run, wait_until
-from tools.dev.lab_ssh import SshCluster
+from scripts.dev.driver import MasterProcess, Result, run, wait_until
+from scripts.dev.lab_ssh import SshCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", ["ssh"], indirect=True)]
 

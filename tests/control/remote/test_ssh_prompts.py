@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from support.grades import hand_in, require_namespaces
 
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 SSHD = shutil.which("sshd", path=f"{os.environ['PATH']}:/usr/sbin")
 

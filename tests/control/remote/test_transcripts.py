@@ -16,8 +16,8 @@ from support.command_pairs import COMMAND_FILES
 from support.hosts import parametrize_backends
 from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
-from tools.dev.driver import MasterProcess
-from tools.dev.lab_cluster import LabCluster, LabMasterProcess
+from scripts.dev.driver import MasterProcess
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess
 
 pytestmark = pytest.mark.long
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from support.hosts import UnauthenticatedClient, parametrize_backends
 
-from tools.dev.driver import MasterProcess
-from tools.dev.lab_cluster import LabCluster, LabMasterProcess, ports
-from tools.dev.lab_dask import write_credentials
+from scripts.dev.driver import MasterProcess
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, ports
+from scripts.dev.lab_dask import write_credentials
 
 pytestmark = pytest.mark.long
 

@@ -25,7 +25,7 @@ from support.grades import (
     zipped,
 )
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.running import folders
 
 pytestmark = pytest.mark.long

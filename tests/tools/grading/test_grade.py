@@ -20,7 +20,7 @@ from xml.etree import ElementTree
 import pytest
 from support.grades import grade, zipped
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
 
 PEERS = ROOT / "tests" / "support" / "peers"
 

@@ -30,7 +30,7 @@ from support.grades import (
 from support.gradescope import gradescope, read_results, start
 
 from scripts.autograder import main
-from tools.dev.driver import LIMIT_SECONDS, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
 from tools.grading.intake.interpreters import base_python
 from tools.grading.judging.settings import GENERATED_TAG, SubmissionSettings

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from support.grades import grade, hand_in, scores
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 

@@ -11,7 +11,7 @@ import pytest
 from support.pages import data_of
 from support.playing import INITIAL_LINES, PLAY, SLOW_PUT, PlayProcess, played
 
-from tools.dev.driver import ROOT, processes, wait_until
+from scripts.dev.driver import ROOT, processes, wait_until
 
 
 def test_browser_gets_a_one_time_ticket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from support.playing import PlayProcess, played
 
-from tools.dev.driver import run, wait_until
+from scripts.dev.driver import run, wait_until
 from tools.play.goals import GOALS, find_missing_part
 from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
 from tools.play.live_script import LiveScript

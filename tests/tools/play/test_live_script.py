@@ -9,7 +9,7 @@ import pytest
 from support.errors import not_running
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
-from tools.dev.driver import processes, run, wait_until
+from scripts.dev.driver import processes, run, wait_until
 from tools.play.undo_stack import MAX_UNDO
 from tools.play.write_relations import RECENT_WRITES
 

@@ -11,7 +11,7 @@ from support.pages import axe
 from support.play_page import LECTURE, OVERLAPS, PHONE, centre, drag, enter, expect, shown, texts, visited
 from support.playing import PlayProcess
 
-from tools.dev.driver import run, wait_until
+from scripts.dev.driver import run, wait_until
 
 
 def follow_hints(page: Any) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from support.play_page import enter, expect, visited
 from support.playing import PlayProcess, played
 
-from tools.dev.driver import processes
+from scripts.dev.driver import processes
 
 
 def test_second_tab_at_localhost(page: Any, play: PlayProcess, chromium: Any) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 from support.play_page import centre, enter, expect, middle, run_step, shown, texts, visited
 from support.playing import INITIAL_LINES, PlayProcess, played
 
-from tools.dev.driver import wait_until
+from scripts.dev.driver import wait_until
 from tools.play.lessons import LET_GOSSIP
 
 

@@ -9,7 +9,7 @@ import pytest
 from support.play_page import centre, drag, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
-from tools.dev.driver import wait_until
+from scripts.dev.driver import wait_until
 
 
 def added_lines(page: Any, play: PlayProcess) -> list[str]:

@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 from support.playing import INITIAL_LINES, PlayProcess, played
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import WebServer

@@ -18,7 +18,7 @@ from support.reports import (
 from support.scripts import FAULTS, SESSIONS, generated
 from support.timelines import traced
 
-from rpc.tracing import count_batches
+from base.diagnostics.tracing import count_batches
 from tools.report.timeline import RunTimeline
 
 

@@ -13,9 +13,9 @@ from support.batches import PADDING
 from support.scripts import FAULTS, generated
 from support.timelines import CLOCK_ONLY, process_index, traced
 
-from rpc.tracing import count_batches, read_run
-from tools.dev.driver import ROOT, MasterProcess
-from tools.dev.lesson_pages import run_lesson, scripts
+from base.diagnostics.tracing import count_batches, read_run
+from scripts.dev.driver import ROOT, MasterProcess
+from scripts.dev.lesson_pages import run_lesson, scripts
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw

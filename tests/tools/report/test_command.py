@@ -13,7 +13,7 @@ import pytest
 from support import forking
 from support.pages import report
 
-from tools.dev.driver import ROOT, run
+from scripts.dev.driver import ROOT, run
 
 
 @pytest.mark.long

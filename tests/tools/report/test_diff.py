@@ -9,9 +9,9 @@ import pytest
 from support.batches import PADDING
 from support.timelines import traced
 
-from formats.commands import Command
-from rpc.tracing import count_batches, read_run
-from tools.dev.driver import ROOT, run
+from base.diagnostics.tracing import count_batches, read_run
+from base.formats.commands import Command
+from scripts.dev.driver import ROOT, run
 from tools.report.builder import build_timeline
 from tools.report.diff import differences
 from tools.report.timeline import RunTimeline, ScriptLine

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from rpc.tracing import read_run
-from tools.dev.driver import ROOT
+from base.diagnostics.tracing import read_run
+from scripts.dev.driver import ROOT
 from tools.report.builder import build_timeline
 
 MOVED = sorted(ROOT.glob("tests/promises/stored/*/moved"))

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from support.timelines import operation_at, traced
 
-from rpc.tracing import read_run
-from tools.dev.driver import MasterProcess, wait_until
+from base.diagnostics.tracing import read_run
+from scripts.dev.driver import MasterProcess, wait_until
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from rpc.tracing import read_run
-from tools.dev.driver import run
+from base.diagnostics.tracing import read_run
+from scripts.dev.driver import run
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 

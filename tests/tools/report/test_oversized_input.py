@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from support import forking
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="ulimit -v works only on Linux")
 

@@ -8,8 +8,8 @@ import pytest
 from support.batches import PADDING
 from support.pages import data_of, report
 
-from control.examples import script_path
-from tools.dev.driver import run
+from control.language.examples import script_path
+from scripts.dev.driver import run
 from tools.report.paths import short_names
 
 

@@ -11,7 +11,7 @@ from support.batches import PADDING
 from support.scripts import FAULTS, generated
 from support.timelines import traced
 
-from rpc.tracing import count_batches, read_run
+from base.diagnostics.tracing import count_batches, read_run
 from tools.report.shiviz import SHIVIZ_PARSER, shiviz
 
 pytestmark = pytest.mark.long

@@ -11,10 +11,10 @@ import pytest
 from support.scripts import FAULTS, generated
 from support.timelines import CARTS, operation_at, traced
 
+from base.diagnostics.tracing import read_run
+from base.formats.messages import Write
 from daadkvs import Run
-from formats.messages import Write
-from rpc.tracing import read_run
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.report.builder import build_timeline
 from tools.report.siblings import Stores
 from tools.report.svg import PURPLE, draw

@@ -8,8 +8,8 @@ import pytest
 from support.scripts import SESSIONS
 from support.timelines import CONFLICTS, operation_at, traced
 
-from rpc.tracing import read_run
-from tools.dev.driver import run
+from base.diagnostics.tracing import read_run
+from scripts.dev.driver import run
 from tools.report.assessment import assess_script
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline

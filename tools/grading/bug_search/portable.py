@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from formats.commands import Command
+from base.formats.commands import Command
 from tools.grading.judging.script_rules import ScriptRules
 
 Commands = tuple[Command, ...]

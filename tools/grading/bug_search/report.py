@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from pathlib import Path
 
-from formats import own_outputs
-from formats.output_paths import OutputError, check_outputs
-from formats.text import printable
+from base.system.text import printable
+from control.output_paths import OutputError, check_outputs
+from tools import own_outputs
 from tools.grading.bug_search.search import STDIN_HINT, Finding
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines

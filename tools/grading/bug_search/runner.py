@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from formats.text import printable
+from base.system.text import printable
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation

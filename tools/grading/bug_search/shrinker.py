@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import combinations, permutations
 
-from formats.commands import Command, CommandName
+from base.formats.commands import Command, CommandName
 from tools.grading.bug_search.portable import MARKER, Commands, make_portable
 from tools.grading.judging.script_rules import CLIENT_IDS, SERVER_IDS
 

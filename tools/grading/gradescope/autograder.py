@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
-from formats.text import listed, printable
+from base.system.text import listed, printable
 from tools.grading.gradescope.schedule import Progress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare

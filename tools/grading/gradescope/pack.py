@@ -23,14 +23,14 @@ from tools.grading.running.workers import ROOT
 
 _MODULES = (
     "tools/grading/**/*.py",
-    "formats/commands.py",
-    "formats/text.py",
-    "formats/limits.py",
-    "rpc/deadline.py",
-    "rpc/descriptors.py",
-    "rpc/module_output.py",
-    "rpc/process_table.py",
-    "rpc/tagged_output.py",
+    "base/formats/commands.py",
+    "base/system/text.py",
+    "base/formats/limits.py",
+    "base/system/deadline.py",
+    "base/system/descriptors.py",
+    "base/diagnostics/module_output.py",
+    "base/system/process_table.py",
+    "base/diagnostics/tagged_output.py",
 )
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
@@ -74,7 +74,7 @@ def pack(
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
             _add(archive, name, Path(__file__).with_name(name).read_bytes(), 0o755)
-        for package in ("tools", "formats", "rpc"):
+        for package in ("tools", "base", "base/diagnostics", "base/formats", "base/system"):
             _add(archive, f"{package}/__init__.py", b"", 0o644)
         for module in sorted(module for pattern in _MODULES for module in ROOT.glob(pattern)):
             _add(archive, str(module.relative_to(ROOT)), module.read_bytes(), 0o644)

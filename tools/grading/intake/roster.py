@@ -22,7 +22,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.text import NotTextError, clean, read_file
+from base.system.text import NotTextError, clean, read_file
 
 _MAX_BYTES = 16 << 20
 _MAX_ROWS = 100_000

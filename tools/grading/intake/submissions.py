@@ -16,7 +16,7 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from formats.text import listed
+from base.system.text import listed
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,

@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from formats.commands import Command
-from formats.text import from_text, to_text
+from base.formats.commands import Command
+from base.system.text import from_text, to_text
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.settings import CaseSettings
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 import re
 import signal
 
-from formats.text import printable
+from base.system.text import printable
 from tools.grading.running.sandbox import RunResult
 
 _TRACEBACK = "Traceback (most recent call last):"

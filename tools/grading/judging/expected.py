@@ -35,8 +35,8 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import groupby, permutations
 from typing import NamedTuple
 
+from base.system.text import to_text
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize
-from formats.text import to_text
 from router import find_partitions
 from tools.grading.judging.allowed import Allowed, Transitions
 from tools.grading.judging.case import ERRORS, Case

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from formats.text import is_blank_or_comment, printable, stripped
+from base.system.text import is_blank_or_comment, printable, stripped
 from tools.grading.judging.settings import SettingError, parse_toml
 
 

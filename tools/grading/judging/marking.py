@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from formats.text import printable, to_text
+from base.system.text import printable, to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Set
 from typing import assert_never
 
-from formats.commands import Command
+from base.formats.commands import Command
 
 
 class ScriptNetwork:

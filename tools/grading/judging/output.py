@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from formats.text import from_text, to_text
+from base.system.text import from_text, to_text
 from tools.grading.judging.case import Case, Line
 
 

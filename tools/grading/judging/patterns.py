@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
-from formats.text import from_text, to_text
+from base.system.text import from_text, to_text
 from tools.grading.judging.case import Case
 from tools.grading.judging.output import ParsedOutput, read_lines
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import assert_never
 
-from formats.commands import Command
-from formats.text import printable
+from base.formats.commands import Command
+from base.system.text import printable
 from tools.grading.judging.network import ScriptNetwork
 
 SERVER_IDS = range(5)

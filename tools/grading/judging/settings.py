@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
-from formats.text import first_invisible, printable
+from base.system.text import first_invisible, printable
 
 VISIBILITIES = ("visible", "hidden", "after_due_date", "after_published")
 """The names are Gradescope's."""

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import reduce
 from operator import and_, or_
 
-from formats.commands import Command
+from base.formats.commands import Command
 from tools.grading.judging.network import ScriptNetwork
 
 

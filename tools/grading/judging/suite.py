@@ -16,10 +16,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
+from base.formats.commands import Command, UnsupportedCommandError
+from base.system.text import NotTextError, TooLargeError, clean, read_file
 from checking.outcomes.plan import make_plan
-from control.grammar import CommandError, parse
-from formats.commands import Command, UnsupportedCommandError
-from formats.text import NotTextError, TooLargeError, clean, read_file
+from control.language.grammar import CommandError, parse
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
 from tools.grading.judging.expected import GUARANTEES_ADVICE, ExpectationError, allowed_by_output, allowed_by_plan

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from formats.text import printable
+from base.system.text import printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
 from tools.grading.judging.guarantees import Kind, RunViolation

@@ -19,8 +19,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from formats.output_paths import OutputError
-from formats.text import printable
+from base.system.text import printable
+from control.output_paths import OutputError
 from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case

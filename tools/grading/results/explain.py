@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from base.diagnostics.tracing import TraceError, read_run
 from control.explain import describe_unconstrained
-from rpc.tracing import TraceError, read_run
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import MASTER, RunTimeline, TimelineWrite

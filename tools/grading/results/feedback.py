@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from html import escape
 
-from formats.omissions import abridged_text, excerpts, more
-from formats.text import from_text
+from base.formats.omissions import abridged_text, excerpts, more
+from base.system.text import from_text
 from tools.grading.judging.case import ERRORS, Case
 from tools.grading.judging.marking import MAX_KEPT_ANSWERS, NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from formats.output_paths import OutputError, is_own_output, open_output
+from control.output_paths import OutputError, is_own_output, open_output
 from tools.grading.judging.case import Case
 from tools.grading.results.earlier import Entry, check_suite, key_of, merge, replaces
 from tools.grading.results.entries import LAYOUTS

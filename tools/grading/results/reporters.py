@@ -17,13 +17,13 @@ from itertools import count
 from typing import Any
 from xml.etree import ElementTree
 
-import formats.text
-from formats.text import listed
+import base.system.text
+from base.system.text import listed
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import NOTHING, Difference
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
-printable = partial(formats.text.printable, limit=500, ellipsis="…")
+printable = partial(base.system.text.printable, limit=500, ellipsis="…")
 """Escape and shorten one line of a report."""
 
 FORMATS = {

@@ -34,8 +34,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.text import listed
-from rpc.process_table import HAS_PROC
+from base.system.process_table import HAS_PROC
+from base.system.text import listed
 from tools.grading.running.process_tree import open_files
 from tools.grading.running.sandbox import RunResult
 

@@ -1,4 +1,4 @@
-"""Finds, measures and kills the descendants of a process, through rpc/process_table.py.
+"""Finds, measures and kills the descendants of a process, through base/system/process_table.py.
 
 An orphan is adopted by its nearest *subreaper* ancestor (prctl(2)). A program that forks twice and leaves its session
 and process group therefore still descends from the worker that started it.
@@ -19,8 +19,8 @@ import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 
-from rpc import process_table
-from rpc.process_table import HAS_PROC, read, stat, threads
+from base.system import process_table
+from base.system.process_table import HAS_PROC, read, stat, threads
 from tools.grading.running.isolation import acting_as
 
 _KILL_SECONDS = 5.0

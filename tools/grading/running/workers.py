@@ -25,8 +25,8 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from formats.text import listed
-from rpc.process_table import HAS_PROC
+from base.system.process_table import HAS_PROC
+from base.system.text import listed
 from tools.grading.running import folders
 from tools.grading.running.core_sharing import QuietWatch, Schedule
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage

@@ -26,7 +26,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from rpc.process_table import HAS_PROC
+from base.system.process_table import HAS_PROC
 from tools.grading.running import cmake, folders
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.ports import SharedPorts

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.grammar import parse
+from control.language.grammar import parse
 from tools.grading.bug_search.portable import make_portable
 
 

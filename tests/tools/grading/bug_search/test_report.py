@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from formats.output_paths import OutputError
+from control.output_paths import OutputError
 from tools.grading.bug_search.report import check_folder, save
 from tools.grading.bug_search.runner import evaluate
 from tools.grading.bug_search.search import Finding

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from submissions import variants
 
-from rpc.process_table import HAS_PROC
+from base.system.process_table import HAS_PROC
 from tools.grading.bug_search.report import describe
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError

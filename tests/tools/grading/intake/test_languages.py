@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.grades import SCRIPT, hand_in, marks
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 

@@ -11,7 +11,7 @@ from submissions.variants import FREEDOMS, ClientCache, ClientRelay, ErrKeyForEr
 from support.any_store import possible_answers
 from support.cases import case, guarantee_case, marked, run_variant, small_script
 
-from tools.dev.driver import run
+from scripts.dev.driver import run
 from tools.grading.bug_search.portable import Commands, make_portable
 from tools.grading.judging.guarantees import GuaranteeChecker
 from tools.grading.judging.marking import mark

@@ -15,7 +15,7 @@ import pytest
 from support import forking
 from support.grades import require_namespaces
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 FOLDER = ROOT / "tests" / "submissions"
 SCRIPTS = sorted(path.stem for path in (FOLDER / "scripts").glob("*.txt"))

@@ -8,7 +8,7 @@ import pytest
 from support.command_pairs import GRADER_RULE, copy_command_files, fail_rule
 from support.grades import grade, hand_in
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_suite
 
 JOINS = "joinServer 0\njoinClient 5 0\n"

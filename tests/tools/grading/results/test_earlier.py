@@ -16,7 +16,7 @@ import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 

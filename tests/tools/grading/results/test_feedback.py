@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 from support.grades import grade, hand_in
 
-from tools.dev.browser import opened
+from scripts.dev.browser import opened
 
 pytestmark = pytest.mark.long
 

@@ -9,7 +9,7 @@ from contextlib import chdir
 
 import pytest
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.grading.running import folders
 
 LOCKED_FOLDERS = """\

@@ -19,7 +19,7 @@ from support.grades import SCRIPT, SHELL, UNSHARE, Files, grade, hand_in, requir
 from support.sources import copy_sources, edit
 
 import scripts.grade
-from tools.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.results.scoring import Grader, collect

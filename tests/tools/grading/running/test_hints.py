@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tools.dev.driver import LIMIT_SECONDS
+from scripts.dev.driver import LIMIT_SECONDS
 from tools.grading.judging.crashes import environment_cause
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.sandbox import RunResult

@@ -22,7 +22,7 @@ from support.grades import (
     scores,
 )
 
-from tools.dev.driver import ROOT
+from scripts.dev.driver import ROOT
 from tools.grading.running.sandbox import Input, Limits, RunResult
 from tools.grading.running.workers import Job, Workers
 

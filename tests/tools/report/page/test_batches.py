@@ -10,7 +10,7 @@ from support.batches import PADDING
 from support.reports import opened, reported
 from support.scripts import FAULTS, generated
 
-from rpc.tracing import count_batches
+from base.diagnostics.tracing import count_batches
 
 AT_EVERY_LINE = """() => {
     view.stores.isOpen = true;

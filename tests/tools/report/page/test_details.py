@@ -11,7 +11,7 @@ from support.reports import (
     mark,
 )
 
-from rpc.tracing import read_run, with_vector_clocks
+from base.diagnostics.tracing import read_run, with_vector_clocks
 
 
 @pytest.mark.long

@@ -18,7 +18,7 @@ from support.reports import (
     table,
 )
 
-from tools.dev.driver import ROOT, MasterProcess
+from scripts.dev.driver import ROOT, MasterProcess
 
 
 @pytest.mark.long

@@ -14,7 +14,7 @@ from support.reports import (
     opened,
 )
 
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 
 @pytest.mark.long

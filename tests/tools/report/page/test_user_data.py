@@ -18,7 +18,7 @@ from support.reports import (
 )
 
 from daadkvs import Run
-from tools.dev.driver import run
+from scripts.dev.driver import run
 
 
 @pytest.mark.long

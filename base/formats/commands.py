@@ -1,0 +1,69 @@
+"""A parsed command, and the names of the commands that the tools know.
+
+The store's own table is `COMMANDS` in control/language/grammar.py, and a student may add to it without touching any
+tool. A tool calls `check_known` on its input. It then matches on `Command.known_name` and ends with `assert_never`, so
+that after a name is added to `CommandName`, mypy lists every tool that must handle it.
+
+This module uses only the standard library, because the Gradescope autograder includes it.
+"""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple, TypeGuard, get_args
+
+CommandName = Literal[
+    "joinServer",
+    "killServer",
+    "joinClient",
+    "breakConnection",
+    "createConnection",
+    "stabilize",
+    "printStore",
+    "put",
+    "get",
+    "shapeConnection",
+]
+
+COMMAND_NAMES: tuple[CommandName, ...] = get_args(CommandName)
+
+
+def is_command_name(name: object) -> TypeGuard[CommandName]:
+    """Check whether a value, for example one read from a file, is the name of a command that the tools know."""
+    return name in COMMAND_NAMES
+
+
+class UnsupportedCommandError(Exception):
+    """A tool has been given a command that someone has added to the store alone."""
+
+    def __init__(self, name: str, where: str = "") -> None:
+        super().__init__(f"{where}{where and ': '}{name}: the store has this command, but this tool doesn't know it")
+
+
+class Command(NamedTuple):
+    """One parsed command. *ids* are in the order given; *key* and *value* are empty if the command takes none.
+
+    For shapeConnection, *key* holds the shape.
+    """
+
+    name: str
+    ids: tuple[int, ...] = ()
+    key: bytes = b""
+    value: bytes = b""
+
+    @property
+    def known_name(self) -> CommandName:
+        """The name, for a tool's exhaustive match. Raises UnsupportedCommandError."""
+        if not is_command_name(self.name):
+            raise UnsupportedCommandError(self.name)
+        return self.name
+
+    def check_known(self, where: str) -> None:
+        """Raise UnsupportedCommandError, with a location such as "line 12", unless the tools know this command."""
+        if not is_command_name(self.name):
+            raise UnsupportedCommandError(self.name, where)
+
+    @property
+    def line(self) -> bytes:
+        """The command as a script line, for display. Not every key and value can be parsed back from it."""
+        words = [self.name.encode(), *(b"%d" % node_id for node_id in self.ids), self.key, self.value]
+        return b" ".join(word for word in words if word)

@@ -1,0 +1,1 @@
+"""Clocks, descriptors, processes and files."""

@@ -1,0 +1,28 @@
+"""Leave a program that runs the master in its own process, such as Jupyter, as it was."""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+
+from control.console.signals import SIGNALS
+
+
+def run_and_restore(main: Callable[[], int]) -> int:
+    """Run *main*, and undo its changes to signal handlers, hooks, streams, the umask and the garbage collector."""
+    handlers = {signum: signal.getsignal(signum) for signum in (*SIGNALS, signal.SIGCHLD)}
+    hooks = sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
+    blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
+    try:
+        return main()
+    finally:
+        for signum, handler in handlers.items():
+            signal.signal(signum, handler or signal.SIG_DFL)
+        sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook = hooks
+        signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
+        os.umask(umask)
+        gc.unfreeze()

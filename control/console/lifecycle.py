@@ -1,0 +1,125 @@
+"""A run from start to end: parse the options, start the cluster, run the prompt or the scripts, and clean up."""
+
+from __future__ import annotations
+
+import gc
+import os
+import sys
+from typing import TYPE_CHECKING
+
+from base import environment
+from base.diagnostics import debugging, module_output, tagged_output, tracing
+from base.formats.wal import StorageError
+from control.cluster import Cluster, Commands
+from control.console import command_line, signals
+from control.console.output import streams
+from control.console.runners.command_runner import CommandRunner, describe_internal_error
+from control.console.runners.script_runner import ScriptRunner, find_own_outputs
+from control.hosts import EngineError
+from control.settings import Settings, StartupError, check_files, check_output_paths, enable_trace, make_settings
+
+if TYPE_CHECKING:
+    from control.console.interactive.prompt import Prompt
+
+
+def run(commands: Commands, version: str) -> int:
+    """Run a master that has these *commands*, and return its exit status."""
+    module_output.note_open_files(environment.is_hosted())
+    signals.reset()
+    streams.fill_closed_streams()
+    os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
+    arguments = command_line.parse(version)
+    environment.require_versions("rpyc", "msgpack")
+    debugging.install_hooks()
+    if not module_output.is_under_pdb():
+        sys.stdout = tagged_output.stream
+        sys.stdin = sys.stdin if os.isatty(0) else debugging.NoInput()  # pdb must not read the script
+    try:
+        check_files(arguments.scripts)
+        check_output_paths(arguments)
+        return _run_cluster(CommandRunner(arguments, version), commands)
+    except StartupError as error:
+        streams.say(f"error: {error}")
+    except ImportError as error:
+        if not environment.is_about_dependency(error):
+            raise
+        streams.say(f"error: {environment.culprit(error)}")
+    finally:
+        module_output.flush()
+    return 2
+
+
+def _run_cluster(runner: CommandRunner, commands: Commands) -> int:
+    """Start the cluster, run the commands and clean up. Return the exit status. Raises StartupError."""
+    interactive = os.isatty(0) and not runner.arguments.scripts and not runner.arguments.json
+    own_outputs = find_own_outputs(runner.arguments.scripts or ["-"])
+    settings = make_settings(runner.arguments, interactive)
+    prompt = _new_prompt(runner) if interactive else None
+
+    signals.block()  # signals are handled only while commands run, so that start-up and clean-up always finish
+    signals.install(prompt.interrupt if prompt else signals.stop)
+    runner.cluster = _start_cluster(runner, settings, commands)
+    gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
+    gc.enable()
+    try:
+        status = _run_commands(runner, prompt, own_outputs)
+        while prompt is not None and prompt.reset_requested:
+            signals.block()
+            runner.cluster.close()
+            runner.failed |= runner.cluster.has_bug
+            tracing.disable()
+            runner.cluster = _start_cluster(runner, settings, commands)
+            status = _run_commands(runner, prompt, own_outputs)
+    finally:
+        signals.ignore()
+        runner.cluster.close()
+
+    if tracing.failure:
+        runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
+    return status or int(runner.cluster.has_bug)
+
+
+def _new_prompt(runner: CommandRunner) -> Prompt:
+    from control.console.interactive.prompt import Prompt  # scripts start faster without it
+
+    return Prompt(runner)
+
+
+def _start_cluster(runner: CommandRunner, settings: Settings, commands: Commands) -> Cluster:
+    """Start an empty cluster that reports deaths and warnings to the runner. Raises StartupError."""
+    if runner.arguments.trace:
+        enable_trace(runner.arguments.trace)
+    try:
+        return Cluster(settings, commands, runner.process_died, runner.warning)
+    except (StorageError, EngineError) as error:
+        raise StartupError(str(error)) from error
+    except OSError as error:
+        raise StartupError(f"{error.filename or 'could not be started'}: {error.strerror}") from error
+    except MemoryError as error:
+        raise StartupError("could not be started: out of memory") from error
+
+
+def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dict[str, int]) -> int:
+    """Run the prompt or the scripts, and return the exit status. Raises StartupError."""
+    try:
+        signals.unblock()
+        runner.begin_run(interactive=prompt is not None)
+        if prompt is not None:
+            prompt.run(runner.version)
+        else:
+            script_runner = ScriptRunner(runner, runner.arguments, own_outputs)
+            for name in runner.arguments.scripts or ["-"]:
+                script_runner.run(name)
+        if runner.history is not None:
+            runner.history.end_input()
+    except signals.Stop as stop:
+        return 128 + stop.signum
+    except streams.OutputClosedError as error:
+        return streams.report_closed_output(error)
+    except StartupError:
+        raise
+    except Exception as error:  # a bug outside any command: shut down cleanly
+        runner.error(describe_internal_error(error))
+    finally:
+        runner.attribute_errors_to("")  # stopping the cluster may cause warnings
+    return 1 if runner.failed else 0

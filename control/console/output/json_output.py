@@ -1,0 +1,222 @@
+"""The output of `--json`: JSON Lines on stdout, as described in docs/json.md.
+
+Each input line gets exactly one reply, in order, when it has finished. Deaths and warnings are separate objects that
+are written immediately, before the reply to the command that noticed them. Field names and the encoding of bytes match
+the history format (control/history.py).
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Any, assert_never
+
+from base.formats.messages import (
+    Command,
+    CommandOutcome,
+    Done,
+    Missing,
+    NoValue,
+    PrintedStore,
+    Store,
+    Stored,
+    Unsatisfied,
+    Value,
+)
+from base.system.text import to_text
+from control.cluster import Cluster
+from control.console.output.snapshots import SnapshotTracker
+from control.console.output.status import count_missing
+from control.console.output.streams import OutputClosedError, write_all
+from control.console.output.text_output import TrackedOutput
+from control.console.output.versions import versions_to_json
+from control.explain import SessionTracker
+from control.language.grammar import UncertainPutError, data_field_names
+from control.language.script_reader import ScriptStep
+from control.membership import Overview
+
+FORMAT = 1
+"""The version of this format, in the first object of each run."""
+
+
+class JsonOutput(TrackedOutput):
+    """Writes one JSON object for each line and each event."""
+
+    def __init__(self, tracker: SessionTracker) -> None:
+        super().__init__(tracker)
+        self._lines: list[str] = []
+        self._file: str | None = None
+        self._start = self._step_start = time.monotonic_ns()
+        self._snapshots = SnapshotTracker(self._start, lambda overview: _status(overview, with_lacks=False))
+
+    def begin_run(self, header: dict[str, str]) -> None:
+        self._add({"type": "run", "json": FORMAT, **header})
+        self._write()
+
+    def begin_file(self, name: str | None) -> None:
+        self._file = name
+
+    def end_file(self) -> None:
+        self._step = None
+
+    def begin_step(self, step: ScriptStep) -> None:
+        self._step = step if step.number else None  # see `Inspection.is_line`
+        self._step_start = time.monotonic_ns()
+
+    # -- replies -------------------------------------------------------------------------------------------
+
+    def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
+        super().answer(step, command, outcome)
+        self._snapshots.note(command, outcome)
+        fields, now = self._reply_fields(step, "ok"), time.monotonic_ns()
+        match outcome:
+            case Stored(server, timestamp):
+                fields |= {"server": server, "timestamp": timestamp}
+            case Value(value, server, timestamp):
+                fields |= {"value": to_text(value), "server": server, "timestamp": timestamp}
+            case NoValue(server):
+                fields |= {"answer": Missing.KEY.value, "server": server}
+            case Unsatisfied():
+                fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command, step.where)}
+            case Store(server, entries):
+                fields |= {
+                    "store": [[to_text(key), to_text(value)] for key, value, _ in entries],
+                    "server": server,
+                    "timestamps": [timestamp for _, _, timestamp in entries],
+                }
+            case PrintedStore() | Done():
+                pass
+            case _:
+                assert_never(outcome)
+        self._add_timed(fields, now)
+
+    def status(self, step: ScriptStep, overview: Overview) -> None:
+        self._add_timed({**self._reply_fields(step, "ok"), "status": _status(overview)})
+
+    def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
+        self._add_timed({**self._reply_fields(step, "ok"), **versions_to_json(cluster, node_id, key)})
+
+    def snapshot(self, cluster: Cluster, since: int) -> None:
+        fields: dict[str, Any] = {"type": "snapshot", "number": self._snapshots.number + 1}
+        try:
+            fields |= self._snapshots.take(cluster, since)
+        finally:  # the caller waits for a reply, even after an internal error
+            self._add_timed(fields)
+
+    def switch_gossip(self, cluster: Cluster, paused: bool) -> None:
+        self._snapshots.note_failure()  # gossip may have changed any store since the last snapshot
+        try:
+            if paused:
+                cluster.pause_gossip()
+            else:
+                cluster.resume_gossip()
+        finally:  # as for a snapshot
+            self._add_timed({"type": "gossip", "paused": paused})
+
+    def skip(self, step: ScriptStep) -> None:
+        self._add_timed(self._reply_fields(step, "skipped"))
+
+    def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
+        self._track_failure(uncertain)
+        self._snapshots.note_failure()
+        fields = self._reply_fields(self._step, "error" if uncertain is None else "uncertain")
+        if isinstance(uncertain, UncertainPutError):
+            fields["timestamp"] = uncertain.timestamp
+        self._add_timed({**fields, "error": text})
+
+    # -- events --------------------------------------------------------------------------------------------
+
+    def died(self, node_id: int, text: str, message: str) -> None:
+        self.tracker.died(node_id)
+        self._event({"type": "died", **self._location(), "ids": [node_id], "error": text})
+
+    def warn(self, text: str, message: str) -> None:
+        try:
+            self._event({"type": "warning", **self._location(), "error": text})
+        except OutputClosedError:  # a warning may come during clean-up, which must finish
+            super().warn(text, message)
+
+    def _event(self, fields: dict[str, Any]) -> None:
+        self._add({**fields, "time": time.monotonic_ns() - self._start})
+        self._write()
+
+    # -- objects -------------------------------------------------------------------------------------------
+
+    def _location(self) -> dict[str, Any]:
+        """Return the fields that identify the current line."""
+        location: dict[str, Any] = {"line": self._step.number} if self._step else {}
+        return location if self._file is None else {**location, "file": self._file}
+
+    def _reply_fields(self, step: ScriptStep | None, kind: str) -> dict[str, Any]:
+        """Make *step* the current step, and return the fields that describe it."""
+        self._step = step
+        fields = {"type": kind, **self._location()}
+        if step is None:
+            return fields
+        fields["text"] = to_text(step.text)
+        if step.inspection is not None:
+            fields |= {"f": step.inspection.name, "ids": list(step.inspection.ids)}
+            if step.inspection.key is not None:
+                fields["key"] = to_text(step.inspection.key)
+        elif step.command is not None:
+            fields |= {"f": step.command.name, "ids": list(step.command.ids)}
+            for name in data_field_names(step.command.name)[:1]:  # a put's value is not repeated
+                fields[name] = to_text(step.command.key)
+        return fields
+
+    def _add_timed(self, fields: dict[str, Any], now: int | None = None) -> None:
+        now = now or time.monotonic_ns()
+        self._add({**fields, "time": now - self._start, "took": now - self._step_start})
+
+    def _add(self, fields: dict[str, Any]) -> None:
+        self._lines.append(json.dumps(fields) + "\n")
+
+    def flush(self) -> None:
+        self._take_printed()
+        self._write()
+
+    def _write(self) -> None:
+        if self._lines:
+            data, self._lines = "".join(self._lines).encode("ascii"), []
+            write_all(1, data)
+
+
+def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:
+    partitions = overview.partitions()
+    partition_of = {node_id: partition for partition in partitions for node_id in partition}
+    servers: list[dict[str, Any]] = []
+    for node_id, pid in sorted(overview.servers.items()):
+        if pid is None:
+            servers.append({"id": node_id, "state": "killed"})
+            continue
+        lacks = count_missing(overview, node_id, partition_of[node_id]) if with_lacks else None
+        servers.append(
+            {
+                "id": node_id,
+                "state": "up",
+                "pid": pid,
+                **_host(overview, node_id),
+                "links": sorted(overview.links[node_id]),
+                **({"lacks": lacks and lacks._asdict()} if with_lacks else {}),
+            }
+        )
+    clients = [
+        {
+            "id": node_id,
+            "state": "died" if client.pid is None else "up",
+            **({} if client.pid is None else {"pid": client.pid, **_host(overview, node_id)}),
+            "connections": list(client.connections),
+        }
+        for node_id, client in sorted(overview.clients.items())
+    ]
+    fields: dict[str, Any] = {"servers": servers, "partitions": partitions, "clients": clients}
+    if overview.default_shape:
+        fields["shape"] = overview.default_shape
+    if overview.shapes:
+        fields["shapes"] = [{"ids": list(ends), "shape": shape} for ends, shape in overview.shapes.items()]
+    return fields
+
+
+def _host(overview: Overview, node_id: int) -> dict[str, str]:
+    """Return the `host` field of a process, if the run uses several machines."""
+    return {"host": overview.hosts[node_id]} if node_id in overview.hosts else {}

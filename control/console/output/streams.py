@@ -1,0 +1,87 @@
+"""Write to stdout and stderr: completely, in order, and without mixing the output with a progress line."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Protocol
+
+from control.language.line_reader import wait_for
+
+
+class OutputClosedError(Exception):
+    """A stream can't be written. The message gives the reason, and is empty if the reader closed the pipe."""
+
+
+class TransientLine(Protocol):
+    """A progress line on the terminal, which must be erased before anything else is written."""
+
+    def hide(self) -> None:
+        """Erase the line until it is next drawn."""
+
+    def end(self) -> None:
+        """Erase the line and stop drawing it."""
+
+
+_progress: TransientLine | None = None
+
+
+@contextmanager
+def hidden_when_writing(progress: TransientLine | None) -> Iterator[None]:
+    """Hide a progress line before each write in this block, and erase it at the end."""
+    global _progress
+    previous, _progress = _progress, progress
+    try:
+        yield
+    finally:
+        _progress = previous
+        if progress is not None:
+            progress.end()
+
+
+def say(text: str, style: Callable[[str], str] = str) -> None:
+    """Write one line to stderr, with control characters escaped. Write errors are ignored."""
+    line = "".join(f"\\x{ord(c):02x}" if c < " " or "\x7f" <= c <= "\x9f" else c for c in text)
+    try:
+        write_all(2, (style(line) + "\n").encode("utf-8", "surrogateescape"))
+    except OutputClosedError:
+        pass
+
+
+def write_all(fd: int, data: bytes) -> None:
+    """Write all of *data*, even to a non-blocking descriptor. Raises OutputClosedError."""
+    if _progress is not None and data:
+        _progress.hide()
+    with memoryview(data) as view:
+        written = 0
+        while written < len(view):
+            try:
+                written += os.write(fd, view[written:])
+            except BlockingIOError:
+                wait_for(fd, select.POLLOUT)
+            except OSError as error:
+                raise OutputClosedError("" if error.errno == errno.EPIPE else error.strerror) from error
+
+
+def report_closed_output(error: OutputClosedError) -> int:
+    """Report that stdout can't be written, unless its reader just left. Return the exit status."""
+    if not str(error):
+        return 128 + signal.SIGPIPE
+    say(f"error: standard output: {error}")
+    return 1
+
+
+def fill_closed_streams() -> None:
+    """Open /dev/null in place of closed standard streams, so that no socket gets their descriptors.
+
+    Stdin and stdout are opened in the wrong direction, so using them still fails.
+    """
+    for fd, mode in ((0, os.O_WRONLY), (1, os.O_RDONLY), (2, os.O_RDWR)):
+        try:
+            os.fstat(fd)
+        except OSError:
+            os.open(os.devnull, mode)

@@ -1,0 +1,79 @@
+"""Benchmarks of the workloads that make batches fail over or abort, each against one that does not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from random import Random
+
+from scripts.dev.measure import Row, alternate, cluster, puts, run_script
+
+CLIENTS = 5
+FIRST_CLIENT = 100
+STALE_KEYS = 400
+
+Run = tuple[str, ...]
+"""A script, followed by the master's options."""
+
+
+def batches() -> list[Row]:
+    """Compare whole runs. Gossip is off, so that a server that is out of date stays so."""
+    return [_compare(*workload) for workload in workloads()]
+
+
+def _compare(name: str, run: Run, baseline: Run, goal: float) -> Row:
+    slow, fast, ratio = alternate(
+        lambda: run_script(*run, "--gossip-interval=0"), lambda: run_script(*baseline, "--gossip-interval=0")
+    )
+    return Row(name, f"{slow:.2f} s", f"{fast:.2f} s", ratio, "×", goal)
+
+
+def workloads() -> Iterable[tuple[str, Run, Run, float]]:
+    """Yield the name, the run, its baseline and the goal for their ratio."""
+    one, two = cluster(CLIENTS, CLIENTS), _two_connections()
+    name = "4,000 alternating puts and gets by clients with two connections, against one"
+    yield name, (two + _alternating(0),), (one + _alternating(0),), 1.5
+    yield "20,000 gets of 4,000 bytes, against 3,000", (_large_gets(4000),), (_large_gets(3000),), 1.5
+    for percent in (1, 10, 50):
+        script = two + _stale_first_servers() + _alternating(percent / 100)
+        name = f"4,000 alternating puts and gets, {percent}% of the gets fail over, against --no-pipeline"
+        yield name, (script,), (script, "--no-pipeline"), 1
+    for period in (50, 300, 2000):
+        script = two + _stale_first_servers() + _rare_fail_overs(period)
+        name = f"20,000 puts and a get that fails over every {period:,} lines, against never batching those gets"
+        yield name, (script,), (script.replace("get ", "GET "),), 1.5  # a command in capitals always runs alone
+
+
+def _two_connections() -> str:
+    """Start a cluster in which each client is also connected to the next server."""
+    second = (f"createConnection {FIRST_CLIENT + number} {(number + 1) % CLIENTS}\n" for number in range(CLIENTS))
+    return cluster(CLIENTS, CLIENTS) + "".join(second)
+
+
+def _stale_first_servers() -> str:
+    """Make each client write its share of the stale keys, and then move that server to the end of its connections."""
+    ends = [f"{FIRST_CLIENT + number} {number}" for number in range(CLIENTS)]
+    moves = "".join(f"breakConnection {pair}\ncreateConnection {pair}\n" for pair in ends)
+    return puts(STALE_KEYS, STALE_KEYS, 16, CLIENTS, "stale") + moves
+
+
+def _stale_get(number: int) -> str:
+    return f"get {FIRST_CLIENT + number % CLIENTS} stale{number % STALE_KEYS}\n"
+
+
+def _alternating(fail_overs: float) -> str:
+    """Return 2,000 puts, each followed by a get of its key or, with the probability *fail_overs*, of a stale key."""
+    rng, lines = Random(1), []
+    for number in range(2000):
+        client, key = FIRST_CLIENT + number % CLIENTS, f"k{number % 1000}"
+        lines.append(f"put {client} {key} {number:016d}\n")
+        lines.append(_stale_get(number) if rng.random() < fail_overs else f"get {client} {key}\n")
+    return "".join(lines)
+
+
+def _large_gets(size: int) -> str:
+    """Return gets from one server. A full batch of them has too large an answer if *size* is above 3,355."""
+    return cluster(1, 1) + puts(1, 1, size, 1) + f"get {FIRST_CLIENT} k0\n" * 20_000
+
+
+def _rare_fail_overs(period: int) -> str:
+    return "".join(puts(period - 1, 1000, 16, CLIENTS) + _stale_get(number) for number in range(20_000 // period))

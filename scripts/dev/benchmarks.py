@@ -1,0 +1,495 @@
+"""The registry of all benchmarks, and the benchmarks of small clusters, the Python API and reports."""
+
+from __future__ import annotations
+
+import os
+import random
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+
+import daadkvs
+from base.diagnostics.tracing import read_run
+from base.system import process_table
+from scripts.dev import workload_benchmarks
+from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
+from scripts.dev.batch_benchmarks import batches
+from scripts.dev.browser import NoBrowserError, launched, opened, started_playwright
+from scripts.dev.clock_benchmarks import clocks, long_pull, siblings
+from scripts.dev.driver import ROOT
+from scripts.dev.host_benchmarks import hosts, hosts_100
+from scripts.dev.measure import (
+    Row,
+    alternate,
+    cluster,
+    cpu_seconds,
+    median,
+    prints,
+    put_script,
+    puts,
+    run_script,
+    timed_master,
+)
+from scripts.dev.scale_benchmarks import disk, gossip_50, large_values, scale_50, scale_200, scale_1000, slow_disk
+from scripts.dev.tool_benchmarks import SHAPES, measure_tool, usage
+from tools.report.builder import build_timeline
+
+
+def interpreters(count: int) -> float:
+    """Return the seconds to start and exit *count* bare interpreters in sequence."""
+    start = time.perf_counter()
+    for _ in range(count):
+        subprocess.run([sys.executable, "-c", ""], check=True)
+    return time.perf_counter() - start
+
+
+def _whole_run(name: str, script: str, goal: float | None) -> list[Row]:
+    seconds, bare, ratio = alternate(lambda: run_script(script), lambda: interpreters(16), 7)
+    baseline = f"16 bare interpreters: {bare * 1e3:,.0f} ms"
+    return [Row(f"{name}: whole run", f"{seconds * 1e3:,.0f} ms", baseline, ratio, "×", goal)]
+
+
+def distinct_puts() -> list[Row]:
+    return _whole_run("20,000 puts of 16 bytes to distinct keys, stabilize, print", put_script(20000, 20000, 16), None)
+
+
+def puts_16() -> list[Row]:
+    return _whole_run("20,000 puts of 16 bytes to 1,000 keys, stabilize, print", put_script(20000, 1000, 16), 2.5)
+
+
+def puts_800() -> list[Row]:
+    return _whole_run("4,000 puts of 800 bytes to 1,000 keys, stabilize, print", put_script(4000, 1000, 800), 2)
+
+
+def mixed() -> list[Row]:
+    rng = random.Random(1)
+    lines = []
+    for number in range(20000):
+        client, key = 100 + rng.randrange(25), rng.randrange(40)
+        lines.append(f"put {client} k{key} v{number}" if number % 2 else f"get {client} k{key}")
+    return _whole_run(
+        "20,000 puts and gets, 25 clients, 5 servers, 40 keys", cluster(5, 25) + "\n".join(lines) + "\n", 4
+    )
+
+
+def long_script() -> list[Row]:
+    """Measure the CPU time of a batched put and get, summed over all processes."""
+    rows = []
+    fill = "v" * 16
+    for name, line, goal in (("put", f"put 100 key%d {fill}", 9), ("get", "get 100 key%d", 10)):
+        found, bares = [], []
+        for _ in range(3):
+            bares.append(bare_cpu_seconds(line.encode()))
+            found.append(sum(_cpu_of_each(line.replace("100", "%d", 1)).values()))
+        ratio = statistics.median(each / bare for each, bare in zip(found, bares, strict=True))
+        cost, bare = (f"{statistics.median(column) * 1e6:.1f} µs" for column in (found, bares))
+        baseline = f"the same data in one bare process: {bare}"
+        rows.append(Row(f"a {name} in a long script: CPU of all processes", cost, baseline, ratio, "×", goal))
+    return rows
+
+
+def _cpu_of_each(line: str, count: int = 200_000) -> dict[str, float]:
+    """Return the CPU time per line for each kind of process. *line* has placeholders for a client and a key."""
+    with timed_master("--gossip-interval", "0") as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(1000, 1000, 16, 5, "key"))
+        kinds = {"master": [master.process.pid], "clients": master.pids("client 1"), "servers": master.pids("server ")}
+        before = {kind: cpu_seconds(pids) for kind, pids in kinds.items()}
+        master.do("\n".join(line % (100 + number % 5, number % 1000) for number in range(count)))
+        return {kind: (cpu_seconds(pids) - before[kind]) / count for kind, pids in kinds.items()}
+
+
+def lock_step() -> list[Row]:
+    pairs, gets, bares = [], [], []
+    for _ in range(5):
+        bares.append(bare_put_seconds(16))
+        with timed_master() as master:
+            master.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 5 0")
+            pair, get = [], []
+            for number in range(500):
+                start = time.perf_counter()
+                master.input.write(b"put 5 k v%015d\nget 5 k\n" % number)
+                master.output.read(1 << 16)
+                middle = time.perf_counter()
+                master.input.write(b"get 5 k\n")
+                master.output.read(1 << 16)
+                pair.append(middle - start)
+                get.append(time.perf_counter() - middle)
+        pairs.append(statistics.median(pair))
+        gets.append(statistics.median(get))
+    bare, pair_seconds, get_seconds = map(statistics.median, (bares, pairs, gets))
+    return [
+        Row(
+            "lock-step: put and get of a key",
+            f"{pair_seconds * 1e6:,.0f} µs",
+            f"two bare round trips: {bare * 2e6:,.0f} µs",
+            pair_seconds / bare / 2,
+            "×",
+            5.5,
+        ),
+        Row(
+            "lock-step: one get",
+            f"{get_seconds * 1e6:,.0f} µs",
+            f"a bare round trip: {bare * 1e6:,.0f} µs",
+            get_seconds / bare,
+            "×",
+            5,
+        ),
+    ]
+
+
+def start_up() -> list[Row]:
+    seconds, bare, ratio = alternate(lambda: run_script(put_script(40, 40, 16)), lambda: interpreters(16), 7)
+    empty, two, _ = alternate(lambda: run_script(""), lambda: interpreters(2), 15)
+    short, floor, above_floor = alternate(lambda: run_script(put_script(20, 20, 16)), floor_seconds, 31)
+    return [
+        Row(
+            "an empty script",
+            f"{empty * 1e3:.1f} ms",
+            f"two bare interpreters: {two * 1e3:.1f} ms",
+            (empty - two) * 1e3,
+            "ms more",
+        ),
+        Row(
+            "start 5 servers, 5 clients, 40 puts, stabilize, print, exit",
+            f"{seconds * 1e3:,.0f} ms",
+            f"16 bare interpreters: {bare * 1e3:,.0f} ms",
+            ratio,
+            "×",
+            1.2,
+        ),
+        Row(
+            "start 5 servers, 5 clients, 20 puts, stabilize, print, exit",
+            f"{short * 1e3:,.0f} ms",
+            f"the floor, 16 forked RPyC processes: {floor * 1e3:,.0f} ms",
+            above_floor,
+            "×",
+            2.7,
+        ),
+    ]
+
+
+def stabilize() -> list[Row]:
+    rows = []
+    nothing: dict[int, float] = {}
+    ten: dict[int, float] = {}
+    for keys in (1000, 100000):
+        with timed_master("--gossip-interval", "0") as master:
+            master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(keys, keys, 16, 5) + "stabilize")
+            nothing[keys] = median(lambda: master.do("stabilize") - master.do(""), 21)
+            some = []
+            for _ in range(11):
+                master.do(puts(10, 10, 16, 5))
+                some.append(master.do("stabilize") - master.do(""))
+            ten[keys] = statistics.median(some)
+    rows.append(
+        Row(
+            "stabilize of 5 with nothing new, 100,000 keys",
+            f"{nothing[100000] * 1e3:.2f} ms",
+            "",
+            nothing[100000] * 1e3,
+            "ms",
+        )
+    )
+    rows.append(
+        Row(
+            "stabilize of 5 with nothing new, 100,000 keys, compared with 1,000",
+            f"{nothing[100000] * 1e3:.2f} ms",
+            f"{nothing[1000] * 1e3:.2f} ms",
+            nothing[100000] / nothing[1000],
+            "×",
+            1.5,
+        )
+    )
+    rows.append(
+        Row(
+            "stabilize of 5 with 10 new writes, 100,000 keys, compared with 1,000",
+            f"{ten[100000] * 1e3:.2f} ms",
+            f"{ten[1000] * 1e3:.2f} ms",
+            ten[100000] / ten[1000],
+            "×",
+            1.5,
+        )
+    )
+
+    def new_writes() -> float:
+        with timed_master("--gossip-interval", "0") as master:
+            master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(4000, 4000, 800, 5))
+            return master.do("stabilize")
+
+    seconds = median(new_writes)
+    rows.append(Row("stabilize of 5 with 4,000 new writes of 800 bytes", f"{seconds:.3f} s", "", seconds, "s", 5))
+    return rows
+
+
+def chain_50() -> list[Row]:
+    lines = []
+    for server in range(50):
+        lines.append(f"joinServer {server}")
+        lines += [f"breakConnection {server} {other}" for other in range(server - 1)]
+    lines += [f"joinClient {100 + client} {client}" for client in range(50)]
+    start_script = "\n".join(lines) + "\njoinClient 99 0\n" + puts(500, 500, 16, 50)
+    steps, totals = [], []
+    for _ in range(3):
+        start = time.perf_counter()
+        with timed_master() as master:
+            master.do(start_script)
+            steps.append(master.do("stabilize"))
+            master.do(prints(50))
+        totals.append(time.perf_counter() - start)
+    step, total = statistics.median(steps), statistics.median(totals)
+    return [
+        Row("stabilize of a chain of 50 with 500 new writes", f"{step:.2f} s", "", step, "s"),
+        Row("whole run of the chain of 50, with 50 clients and 50 prints", f"{total:.1f} s", "", total, "s"),
+    ]
+
+
+def profile() -> None:
+    """Print the CPU time that a put takes in the processes of each kind, summed over all of that kind."""
+    for kind, seconds in _cpu_of_each(f"put %d key%d {'v' * 16}").items():
+        print(f"{kind}: {seconds * 1e6:.1f} µs of CPU for each put")
+
+
+def memory() -> list[Row]:
+    with timed_master("--gossip-interval", "0") as master:
+        master.do("joinServer 0\njoinClient 99 0\njoinServer 1\nbreakConnection 0 1\njoinClient 100 1")
+        full, empty = [pid for number in (1, 0) for pid in master.pids(f"server {number} ")]
+        master.do(puts(100000, 100000, 16, 1))
+        megabytes = (process_table.private_memory(full) - process_table.private_memory(empty)) / 1e6
+    return [Row("memory of 100,000 keys with 16-byte values", f"{megabytes:.0f} MB", "", megabytes, "MB", 100)]
+
+
+def transfer() -> list[Row]:
+    """Measure the time and peak memory of replicating 200 MB to a new server."""
+    with timed_master("--gossip-interval", "0") as master:
+        master.do("joinServer 0\njoinClient 99 0\njoinClient 100 0")
+        for number in range(20):
+            master.do(puts(1000, 1000, 10000, 1, f"p{number}-"))
+        sender = master.pids("server 0 ")[0]
+        before = process_table.private_memory(sender)
+        master.do("joinServer 1")
+        receiver = master.pids("server 1 ")[0]
+        seconds = master.do("stabilize")
+        after = max(process_table.private_memory(sender), before), process_table.private_memory(receiver)
+        peaks = [process_table.memory(sender, "VmHWM"), process_table.memory(receiver, "VmHWM")]
+    return [
+        Row("200 MB to a server that has just joined", f"{seconds:.1f} s", "", seconds, "s"),
+        Row(
+            "peak memory of sender and receiver of these 200 MB",
+            f"{max(peaks) / 1e6:.0f} MB",
+            f"at rest {max(after) / 1e6:.0f} MB",
+            max(peaks) / max(after),
+            "×",
+            1.5,
+        ),
+    ]
+
+
+def recovery() -> list[Row]:
+    def recover() -> float:
+        with timed_master("--gossip-interval", "0") as master:
+            master.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 100 1\n" + puts(100000, 100000, 16, 1))
+            master.do("killServer 1")
+            return master.do("joinServer 1")
+
+    seconds = median(recover, 3)
+    return [Row("recovery of a server with 100,000 keys", f"{seconds:.2f} s", "", seconds, "s")]
+
+
+def idle() -> list[Row]:
+    with timed_master() as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(100, 100, 16, 5))
+        time.sleep(3)  # until gossip has stopped
+        pids = [master.process.pid, *master.pids("")]
+        before = cpu_seconds(pids)
+        time.sleep(10)
+        seconds = cpu_seconds(pids) - before
+    return [Row("CPU of 5 servers, 5 clients idle for 10 s", f"{seconds:.2f} s", "", seconds, "s")]
+
+
+def delays() -> list[Row]:
+    """Measure the actual latency of messages between two servers under --delay 20ms."""
+    with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
+        script = cluster(2, 1) + "".join(f"put 100 k{number} v\nstabilize\n" for number in range(100))
+        run_script(script, "--gossip-interval", "0", "--delay", "20ms", "--trace", folder)
+        timeline = build_timeline(read_run(Path(folder)))
+    ends = [
+        (timeline.events[one.sent], timeline.events[one.received]) for one in timeline.messages if one.name == "pull"
+    ]
+    times = [received.time - sent.time for sent, received in ends]
+    off = abs(statistics.median(times) - 20_000) / 1e3
+    figure = f"{statistics.median(times) / 1e3:.2f} ms, of {len(times)} messages"
+    return [Row("a message under --delay 20ms, from one end to the other", figure, "20 ms", off, "ms off", 2)]
+
+
+def records() -> list[Row]:
+    """Measure the relative throughput with --trace and --history, batched and unbatched."""
+    rows = []
+    batched, unbatched = put_script(20000, 1000, 16), put_script(3000, 1000, 16)
+    for option in ("--trace", "--history"):
+        for how, script, options in (("batched", batched, ()), ("one at a time", unbatched, ("--no-pipeline",))):
+            shares, seconds = [], []
+            for _ in range(5):
+                with tempfile.TemporaryDirectory() as folder:
+                    plain = run_script(script, *options)
+                    seconds.append(run_script(script, *options, option, os.path.join(folder, "records")))
+                    shares.append(plain / seconds[-1])
+            took = f"{statistics.median(seconds):.2f} s"
+            share = statistics.median(shares)
+            rows.append(Row(f"puts with {option}, {how}", took, "a run without the option", share, "×", 0.7, True))
+    return rows
+
+
+SCRIPTS = 250
+
+
+def programs() -> list[Row]:
+    """Measure `import daadkvs`, starting a `Run`, and its gets."""
+
+    def imported() -> float:
+        text = "import time; start = time.perf_counter(); import daadkvs; print(time.perf_counter() - start)"
+        done = subprocess.run([sys.executable, "-E", "-c", text], cwd=ROOT, capture_output=True, check=True)
+        return float(done.stdout)
+
+    def started() -> float:
+        start = time.perf_counter()
+        with daadkvs.Run() as run:
+            run.script(cluster(5, 5))
+        return time.perf_counter() - start
+
+    imported()  # compiles it
+    milliseconds = median(imported, 9) * 1e3
+    seconds, plain, ratio = alternate(started, lambda: run_script(cluster(5, 5)), 7)
+    with daadkvs.Run(gossip_interval=0, trace=False) as run:
+        run.script(cluster(5, 5) + "put 100 k v\n")
+
+        def gets() -> float:
+            start = time.perf_counter()
+            for _ in range(1000):
+                run.get(100, "k")
+            return 1000 / (time.perf_counter() - start)
+
+        rate = median(gets)
+    return [
+        Row("import daadkvs", f"{milliseconds:.1f} ms", "", milliseconds, "ms"),
+        Row(
+            "a Run with 5 servers, 5 clients, start and stop",
+            f"{seconds * 1e3:.0f} ms",
+            f"./master: {plain * 1e3:.0f} ms",
+            ratio,
+            "×",
+            1.3,
+        ),
+        Row("gets through a Run, one at a time", f"{rate:,.0f}/s", "", rate, "/s"),
+    ]
+
+
+def _short_script(rng: random.Random) -> str:
+    """Return a 12-line script that starts 5 servers and 5 clients."""
+    put = f"put {100 + rng.randrange(5)} k{rng.randrange(3)} v{rng.randrange(100)}\n"
+    client, server = 100 + rng.randrange(5), rng.randrange(5)
+    return cluster(5, 5) + put + rng.choice([f"get {client} k0\n", f"printStore {server}\n", "stabilize\n"])
+
+
+def many() -> list[Row]:
+    """Measure running and grading many short scripts."""
+    rng = random.Random(1)
+    rows = []
+    with tempfile.TemporaryDirectory() as folder:
+        for number in range(SCRIPTS):
+            Path(folder, f"{number:03}.txt").write_text(_short_script(rng))
+        for name, options in (("many", ()), ("grade", ("--master", str(ROOT / "master.py")))):
+            command = [sys.executable, ROOT / "scripts" / f"{name}.py", folder, *options]
+            start = time.perf_counter()
+            subprocess.run(command, capture_output=True, check=True)
+            thousand = (time.perf_counter() - start) * 1000 / SCRIPTS
+            what = f"1,000 scripts of 12 lines, 5 servers, 5 clients, by scripts/{name}.py (from {SCRIPTS})"
+            rows.append(Row(what, f"{thousand:.0f} s", "", thousand, "s"))
+    return rows
+
+
+OPERATIONS = 10_000
+FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "150")
+TRIES = 3
+
+
+def report() -> list[Row]:
+    """Measure the HTML report of a long run with every kind of fault."""
+    return list(_rows())
+
+
+def _rows() -> Iterator[Row]:
+    what = f"report of {OPERATIONS:,} operations"
+    with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
+        trace, page = Path(folder, "trace"), Path(folder, "report.html")
+        options = ("--operations", str(OPERATIONS), "--servers", "6", "--clients", "8", *FAULTS)
+        command = [sys.executable, str(ROOT / "scripts" / "generate.py"), *options]
+        script = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        run_script(script, "--gossip-interval=1", "--trace", str(trace))
+        command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(trace), "-o", str(page)]
+        start = time.perf_counter()
+        status, _, peak = usage(command)
+        seconds = time.perf_counter() - start
+        if status:
+            raise RuntimeError(f"report failed with status {status}")
+        size = page.stat().st_size / 1e6
+        yield Row(f"{what}: written", f"{seconds:.1f} s", "", seconds, "s")
+        yield Row(f"{what}: memory while it is written", f"{peak:.0f} MB", "", peak, "MB", 250.0)
+        yield Row(f"{what}: size", f"{size:.1f} MB", "", size, "MB", 8.0)
+        try:
+            loaded = min(_load_seconds(page) for _ in range(TRIES))
+        except NoBrowserError:
+            return
+        yield Row(f"{what}: loaded", f"{loaded:.2f} s", "", loaded, "s")
+
+
+def _load_seconds(page: Path) -> float:
+    with started_playwright() as playwright, launched(playwright) as browser, opened(browser, page) as shown:
+        milliseconds: float = shown.evaluate("performance.getEntriesByName('ready')[0].startTime")
+        return milliseconds / 1000
+
+
+BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
+    "distinct-puts": distinct_puts,
+    "puts-16": puts_16,
+    "puts-800": puts_800,
+    "mixed": mixed,
+    "long-script": long_script,
+    "lock-step": lock_step,
+    "start-up": start_up,
+    "stabilize": stabilize,
+    "chain-50": chain_50,
+    "scale-50": scale_50,
+    "scale-200": scale_200,
+    "scale-1000": scale_1000,
+    "gossip-50": gossip_50,
+    "large-values": large_values,
+    "memory": memory,
+    "transfer": transfer,
+    "recovery": recovery,
+    "disk": disk,
+    "slow-disk": slow_disk,
+    "idle": idle,
+    "delays": delays,
+    "records": records,
+    "report": report,
+    "hosts": hosts,
+    "hosts-100": hosts_100,
+    "programs": programs,
+    "many": many,
+    "two-connections": workload_benchmarks.two_connections,
+    "batches": batches,
+    "snapshot-recovery": workload_benchmarks.snapshot_recovery,
+    "outcomes": workload_benchmarks.outcomes,
+    "clocks": clocks,
+    "siblings": siblings,
+    "long-pull": long_pull,
+    "restarts": workload_benchmarks.restarts,
+    "non-ascii": workload_benchmarks.non_ascii,
+    "frozen": workload_benchmarks.frozen_servers,
+    **{f"{tool}-shapes": partial(measure_tool, tool) for tool in SHAPES},
+}

@@ -1,0 +1,167 @@
+"""Benchmarks on several hosts.
+
+The lab's hosts share this machine's cores, so these measure the cost of TLS, TCP and agents, not of a real network.
+"""
+
+from __future__ import annotations
+
+import statistics
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from importlib.util import find_spec
+from typing import NamedTuple
+
+from scripts.dev.lab import why_no_lab
+from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
+from scripts.dev.measure import (
+    Row,
+    alternate,
+    cluster,
+    prints,
+    puts,
+    run_script,
+    timed_master,
+)
+
+
+class Place(NamedTuple):
+    """Where a master runs: its wrapper command and its options."""
+
+    prefix: tuple[str, ...]
+    options: tuple[str, ...]
+
+
+LOCAL = Place((), ())
+
+
+def _unavailable() -> str | None:
+    missing = [name for name in ("distributed", "cryptography") if find_spec(name) is None]
+    return f"{' and '.join(missing)} are not installed" if missing else why_no_ssh() or why_no_lab()
+
+
+@contextmanager
+def _hosts(count: int, with_dask: bool = False) -> Iterator[Place]:
+    """Create *count* lab hosts, reached over ssh or Dask."""
+    from scripts.dev.lab_dask import dask_lab
+
+    names = [f"host{number}" for number in range(count)]
+    with dask_lab(names) if with_dask else ssh_lab(names) as made:
+        yield Place(made.prefix, tuple(made.options))
+
+
+def _compare(lab: Place, measure: Callable[[Place], float], times: int = 5) -> tuple[float, float, float]:
+    """Alternate between the hosts and one machine. Return both medians and the median ratio."""
+    return alternate(lambda: measure(lab), lambda: measure(LOCAL), times)
+
+
+def _first_answer(place: Place) -> float:
+    start = time.perf_counter()
+    with timed_master(*place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0")
+        return time.perf_counter() - start
+
+
+def _get(place: Place) -> float:
+    with timed_master(*place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0")
+        return statistics.median(master.do("") for _ in range(500))
+
+
+def _batched_puts(place: Place) -> float:
+    with timed_master(*place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0")
+        return master.do(puts(20000, 1000, 16, 5))
+
+
+def _stabilize(place: Place) -> float:
+    with timed_master("--gossip-interval", "0", *place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(4000, 4000, 800, 5))
+        return master.do("stabilize")
+
+
+def _few_new(place: Place) -> float:
+    with timed_master("--gossip-interval", "0", *place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(1000, 1000, 16, 5) + "stabilize")
+        measured = []
+        for _ in range(21):
+            master.do(puts(10, 10, 16, 5))
+            measured.append(master.do("stabilize") - master.do(""))
+        return statistics.median(measured)
+
+
+def hosts() -> list[Row]:
+    """Measure 5 servers and 5 clients on 3 hosts, over ssh and Dask."""
+    if reason := _unavailable():
+        print(f"several hosts are not measured: {reason}", file=sys.stderr)
+        return []
+    return _three_hosts("3 hosts over ssh", False) + _three_hosts("3 hosts with Dask", True)
+
+
+def _three_hosts(name: str, with_dask: bool) -> list[Row]:
+    rows = []
+    with _hosts(3, with_dask) as lab:
+        remote, local, _ = _compare(lab, _first_answer)
+        rows.append(
+            Row(f"{name}: first answer of 5 servers", f"{remote:.2f} s", f"one machine: {local:.2f} s", remote, "s")
+        )
+        remote, local, ratio = _compare(lab, _get)
+        rows.append(
+            Row(f"{name}: one get", f"{remote * 1e6:,.0f} µs", f"one machine: {local * 1e6:,.0f} µs", ratio, "×", 2.5)
+        )
+        remote, local, ratio = _compare(lab, _batched_puts)
+        rows.append(
+            Row(
+                f"{name}: 20,000 puts of 16 bytes, batched",
+                f"{20000 / remote:,.0f}/s",
+                f"one machine: {20000 / local:,.0f}/s",
+                1 / ratio,
+                "×",
+                0.5,
+                True,
+            )
+        )
+        remote, local, ratio = _compare(lab, _stabilize)
+        rows.append(
+            Row(
+                f"{name}: stabilize of 5 with 4,000 new writes of 800 bytes",
+                f"{remote:.3f} s",
+                f"one machine: {local:.3f} s",
+                ratio,
+                "×",
+                2,
+            )
+        )
+        remote, local, ratio = _compare(lab, _few_new)
+        rows.append(
+            Row(
+                f"{name}: stabilize of 5 with 10 new writes",
+                f"{remote * 1e3:.2f} ms",
+                f"one machine: {local * 1e3:.2f} ms",
+                ratio,
+                "×",
+                2,
+            )
+        )
+    return rows
+
+
+def hosts_100() -> list[Row]:
+    """Measure a full mesh of 100 servers and 100 clients on 4 hosts."""
+    if reason := _unavailable():
+        print(f"several hosts are not measured: {reason}", file=sys.stderr)
+        return []
+    script = cluster(100, 100) + puts(5000, 1000, 16, 100) + "stabilize\n" + prints(100)
+    with _hosts(4) as lab:
+        remote, local, ratio = _compare(lab, lambda place: run_script(script, *place.options, prefix=place.prefix), 1)
+    return [
+        Row(
+            "4 hosts over ssh: 100 servers, 100 clients, fully connected, 5,000 puts, stabilize, print",
+            f"{remote:.1f} s",
+            f"one machine: {local:.1f} s",
+            ratio,
+            "×",
+            5,
+        )
+    ]

@@ -1,0 +1,278 @@
+"""Benchmarks of large clusters, large stores and the write-ahead log."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import shutil
+import stat
+import statistics
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from itertools import pairwise
+from pathlib import Path
+
+from base.formats.delta import pack_delta
+from base.formats.messages import Operation
+from base.system import process_table
+from model import Model
+from scripts.dev.measure import (
+    Row,
+    cluster,
+    cpu_seconds,
+    median,
+    prints,
+    puts,
+    run_script,
+    timed_master,
+)
+from storage import Storage
+from vector_clock import Replica
+
+CLIENTS = 1000
+"""The id of the first client; the servers have smaller ones."""
+
+
+def scale_50() -> list[Row]:
+    """Measure whole runs of 50 servers and 50 clients, as a full mesh and as a random tree."""
+    return _whole_runs(50, 3)
+
+
+def scale_200() -> list[Row]:
+    """Measure whole runs of 200 servers and 200 clients, and each server's private memory."""
+    rows = _whole_runs(200, 1)
+    with timed_master("--gossip-interval", "0") as master:
+        master.do(cluster(200, 200, CLIENTS) + "joinClient 999 0\n" + _writes(200) + "stabilize", 999)
+        found = sorted(process_table.private_memory(pid) / 1e6 for pid in master.pids("server "))
+    for which, megabytes in (("the median server", found[100]), ("the largest server", found[-1])):
+        rows.append(
+            Row(f"200 servers, 200 clients: private memory of {which}", f"{megabytes:.1f} MB", "", megabytes, "MB", 15)
+        )
+    return rows
+
+
+SIZES = (10, 100, 1000)
+"""Numbers of servers."""
+
+REQUIRED_MEMORY = 12 << 30
+"""How much memory 1,000 servers may need."""
+
+JOINS = 9
+"""The number of joins measured per cluster."""
+
+
+def scale_1000() -> list[Row]:
+    """Measure joins and whole runs in full meshes of 10, 100 and 1,000 servers."""
+    rows, before, sizes = [], None, cluster_sizes()
+    for servers, cost in zip(sizes, join_costs(sizes), strict=True):
+        baseline, ratio = (f"with a tenth of them: {before * 1e3:.1f} ms", cost / before) if before else ("", 1.0)
+        what = f"a join, as the last of {servers:,} servers: CPU of all processes"
+        rows.append(Row(what, f"{cost * 1e3:.1f} ms", baseline, ratio, "×", 1.5 if before else None))
+        before = cost
+    for servers in sizes:
+        seconds = run_mesh(servers)
+        what = f"{servers:,} servers, {min(servers, 100)} clients, fully connected, 5,000 puts, stabilize, print"
+        rows.append(Row(what, f"{seconds:.1f} s", "", seconds, "s"))
+    return rows
+
+
+def cluster_sizes() -> list[int]:
+    """Return the cluster sizes that fit in this machine's memory."""
+    return [*SIZES] if has_memory_for_1000_servers() else [*SIZES[:-1]]
+
+
+def has_memory_for_1000_servers(required: int = REQUIRED_MEMORY) -> bool:
+    """Check the available memory, and print a note if it is too little."""
+    if _available_bytes() >= required:
+        return True
+    print(f"1,000 servers are not measured: they need {required >> 30} GiB of memory", file=sys.stderr)
+    return False
+
+
+def join_costs(sizes: list[int]) -> list[float]:
+    """Return the total CPU seconds of one of the last joins, including its gossip, for each cluster size.
+
+    The clusters run side by side and take turns. Much of a join is page allocation, which a virtual machine may do
+    several times more slowly once any program uses a few gigabytes. A small cluster on its own may thus join twice as
+    fast.
+    """
+    with ExitStack() as stack:
+        masters = {size: stack.enter_context(timed_master()) for size in sizes}
+
+        def used() -> list[float]:
+            time.sleep(2)  # until gossip has stopped
+            return [cpu_seconds([master.process.pid, *master.pids("")]) for master in masters.values()]
+
+        for size, master in masters.items():
+            master.do(cluster(size - JOINS, 1, CLIENTS), CLIENTS)
+        readings = [used()]
+        for left in range(JOINS, 0, -1):
+            for size, master in masters.items():
+                master.do(f"joinServer {size - left}", CLIENTS)
+            readings.append(used())
+    return [statistics.median(b - a for a, b in pairwise(column)) for column in zip(*readings, strict=True)]
+
+
+def run_mesh(servers: int) -> float:
+    clients = min(servers, 100)
+    return _run(cluster(servers, clients, CLIENTS) + _writes(clients) + "stabilize\n" + prints(servers), servers)
+
+
+def _available_bytes() -> int:
+    found = re.search("^MemAvailable: *([0-9]+) kB", Path("/proc/meminfo").read_text(), re.MULTILINE)
+    return int(found[1]) << 10 if found else 0
+
+
+def _whole_runs(servers: int, times: int) -> list[Row]:
+    rows = []
+    for name, start in (("fully connected", cluster(servers, servers, CLIENTS)), ("in a random tree", _tree(servers))):
+        script = start + _writes(servers) + "stabilize\n" + prints(servers)
+        seconds = median(lambda: _run(script, servers), times)  # noqa: B023
+        what = f"{servers} servers, {servers} clients, {name}, 5,000 puts, stabilize, print"
+        rows.append(Row(what, f"{seconds:.1f} s", "", seconds, "s"))
+    return rows
+
+
+def _tree(servers: int) -> str:
+    """Return commands that start servers which form a random tree, and a client at each of them."""
+    rng = random.Random(1)
+    lines = []
+    for server in range(servers):
+        parent = rng.randrange(server) if server else None
+        lines.append(f"joinServer {server}\n")
+        lines += [f"breakConnection {server} {other}\n" for other in range(server) if other != parent]
+    lines += [f"joinClient {CLIENTS + client} {client}\n" for client in range(servers)]
+    return "".join(lines)
+
+
+def _writes(servers: int) -> str:
+    return puts(5000, 500, 16, servers, first=CLIENTS)
+
+
+def _run(script: str, servers: int) -> float:
+    """Return the seconds that a script takes. Raises RuntimeError unless every store has the last put of each key."""
+    last = dict(line.split()[2:] for line in script.splitlines() if line.startswith("put "))
+    store = "".join(f"{key}:{value}\n" for key, value in sorted(last.items()))
+    return run_script(script, expected=store * servers)
+
+
+def gossip_50() -> list[Row]:
+    """Measure the CPU time of a gossip round in a full mesh of 50 servers."""
+    with timed_master("--gossip-interval", "1") as master:
+        master.do(cluster(50, 50, CLIENTS) + "joinClient 999 0\nstabilize", 999)
+        time.sleep(4)  # until gossip has stopped
+        servers = master.pids("server ")
+
+        def round_of_gossip() -> float:
+            master.do(puts(500, 500, 16, 50, first=CLIENTS), 999)
+            before = cpu_seconds(servers)
+            time.sleep(5)
+            return cpu_seconds(servers) - before
+
+        seconds = median(round_of_gossip)
+    what = "gossip of 50 servers, fully connected, after 500 puts: CPU of all servers"
+    return [Row(what, f"{seconds:.2f} s", "", seconds, "s")]
+
+
+def large_values() -> list[Row]:
+    """Measure the slowest put while a server stores 10,000 values of 64 KiB and overwrites 2,000."""
+    value = "v" * (64 << 10)
+    with timed_master("--gossip-interval", "0") as master:
+        master.do("joinServer 0\njoinClient 99 0")
+        times = [master.do(f"put 99 k{number % 10000} {value}") for number in range(12000)]
+    usual, longest = sorted(times)[len(times) // 2] * 1e3, max(times) * 1e3
+    what = "10,000 values of 64 KiB in a server, 2,000 put again: the longest put"
+    return [Row(what, f"{longest:.0f} ms", f"median: {usual:.1f} ms", longest, "ms")]
+
+
+def disk() -> list[Row]:
+    """Measure file size and append latency over a million overwrites of 1,000 keys, using `Storage` directly."""
+    folder = Path(tempfile.mkdtemp(prefix="daadkvs-bench-"))
+    try:
+        model = Model(Replica(0, 1))
+        storage = Storage(folder / "server-0", 1)
+        if list(storage.recover().deltas):
+            raise AssertionError("a store that was never written is not empty")
+        storage.start(model)
+        worst, slowest, timestamp, encoded = 0.0, 0.0, 0, 0
+        for batch in range(10000):
+            operations = []
+            for number in range(100):
+                timestamp += 1
+                key = b"key%d" % ((batch * 100 + number) % 1000)
+                operations.append(Operation(key, b"value%011d" % timestamp, timestamp))
+            decision = model.decide(operations)
+            start = time.perf_counter()
+            storage.append(pack_delta(decision.writes), model)
+            slowest = max(slowest, time.perf_counter() - start)
+            model.commit(decision)
+            size = sum(path.stat().st_size for path in (folder / "server-0").iterdir())
+            if batch % 1000 == 10:  # from here on, all keys have values of one size
+                encoded = len(pack_delta(model.winners()))
+            if encoded:
+                worst = max(worst, size / (3 * encoded + (1 << 20)))
+        storage.close()
+    finally:
+        shutil.rmtree(folder)
+    return [
+        Row(
+            "largest size of the files, 1,000,000 overwrites of 1,000 keys",
+            f"{worst:.2f} of the bound",
+            "3 × live data + 1 MiB",
+            worst,
+            "×",
+            1,
+        ),
+        Row("longest pause of an append", f"{slowest * 1e3:.1f} ms", "", slowest * 1e3, "ms"),
+    ]
+
+
+def slow_disk() -> list[Row]:
+    """Measure the slowest append while 128 MB is compacted on a disk that syncs 100 MB/s."""
+    real_fsync = os.fsync
+    synced: dict[int, int] = {}
+
+    def slow_fsync(fd: int) -> None:
+        real_fsync(fd)
+        found = os.fstat(fd)
+        if stat.S_ISREG(found.st_mode):
+            time.sleep(max(0, found.st_size - synced.get(found.st_ino, 0)) / 1e8)
+            synced[found.st_ino] = found.st_size
+
+    folder = Path(tempfile.mkdtemp(prefix="daadkvs-bench-"))
+    slowest, timestamp = 0.0, 0
+    snapshots: set[str] = set()
+    os.fsync = slow_fsync  # type: ignore[assignment]
+    try:
+        with ThreadPoolExecutor(1) as background:
+            model = Model(Replica(0, 1))
+            storage = Storage(folder / "server-0", 1, persistent=True, start_executor=lambda: background)
+            assert not list(storage.recover().deltas)
+            storage.start(model)
+            while len(snapshots) < 2:
+                timestamp += 1
+                operation = Operation(b"key%d" % (timestamp % 2000), b"v" * 64000, timestamp)
+                decision = model.decide([operation])
+                start = time.perf_counter()
+                storage.append(pack_delta(decision.writes), model)
+                slowest = max(slowest, time.perf_counter() - start)
+                model.commit(decision)
+                if timestamp % 100 == 0:
+                    snapshots |= {path.name for path in (folder / "server-0").glob("snapshot.?")}
+            storage.close()
+    finally:
+        os.fsync = real_fsync
+        shutil.rmtree(folder)
+    return [
+        Row(
+            "longest pause of an append, 128 MB live, a disk of 100 MB/s",
+            f"{slowest * 1e3:.1f} ms",
+            "a sync of all of it: 1,280 ms",
+            slowest * 1e3,
+            "ms",
+        ),
+    ]
