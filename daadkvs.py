@@ -488,12 +488,19 @@ class Outcomes(NamedTuple):
     """Whether every listed output can occur. False if the data is so large that gossip sends it in chunks."""
     json: dict[str, Any]
     """The full result of `daadkvs outcomes --json`, including schedules and errors."""
+    script: bytes
+    deaths: int
 
     def allows(self, stdout: Text) -> bool | None:
-        """Check whether the script can print this. Return None if it is not listed and the list is incomplete."""
-        if _to_bytes(stdout) in self.stdouts:
-            return True
-        return False if self.is_complete else None
+        """Check whether the script can print this, even if the list is incomplete. Raises DaadkvsError.
+
+        Return None if the search for this output runs out of steps.
+        """
+        output = _to_bytes(stdout)
+        if self.is_complete or output in self.stdouts:
+            return output in self.stdouts
+        verdict: bool | None = _analyse(output + self.script, f"--search={len(output)}", f"--deaths={self.deaths}")
+        return verdict
 
 
 def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
@@ -502,10 +509,8 @@ def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
     With `deaths=1`, any one server may also crash between two commands. Lines that don't parse cause a warning, or an
     error if no line is a command.
     """
-    result = _run_tool("outcomes.py", "--json", f"--limit={limit}", f"--deaths={deaths}", "-", stdin=_to_bytes(script))
-    if result.returncode not in (0, 1) or not result.stdout:  # 1 means that there are several outputs
-        raise DaadkvsError(_failure_reason("outcomes", result.returncode, result.stderr).removeprefix("-: "))
-    analysis = json.loads(result.stdout)
+    script = _to_bytes(script)
+    analysis = _analyse(script, f"--limit={limit}", f"--deaths={deaths}")
     if errors := analysis.pop("syntax_errors", []):
         more = len(errors) - _MAX_LISTED_ERRORS
         listed = "\n".join(errors[:_MAX_LISTED_ERRORS]) + f"\nand {more} more" * (more > 0)
@@ -519,7 +524,17 @@ def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
         at_least=analysis["at_least"],
         is_exact=analysis["exact"],
         json=analysis,
+        script=script,
+        deaths=deaths,
     )
+
+
+def _analyse(stdin: bytes, *options: str) -> Any:
+    """Run `daadkvs outcomes --json`, and return what it prints. Raises DaadkvsError."""
+    result = _run_tool("outcomes.py", "--json", *options, "-", stdin=stdin)
+    if result.returncode not in (0, 1) or not result.stdout:  # 1 means that there are several outputs
+        raise DaadkvsError(_failure_reason("outcomes", result.returncode, result.stderr).removeprefix("-: "))
+    return json.loads(result.stdout)
 
 
 # -- conversions -------------------------------------------------------------------------------------------

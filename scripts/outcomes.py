@@ -26,7 +26,7 @@ from typing import Any
 
 from base.formats.commands import UnsupportedCommandError
 from base.system.text import NotTextError, read_file, read_stream
-from checking.outcomes.analysis import LIMIT, outcomes
+from checking.outcomes.analysis import LIMIT, outcomes, search_for_output
 from checking.outcomes.plan import check_line_count, make_plan
 from checking.outcomes.render import page, text, to_dict
 from control.console.command_line import API_VARIABLE
@@ -61,9 +61,14 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     )
     add("--json", action="store_true", help="print one JSON object")
     add("--report", type=Path, metavar="FILE", help="also write an HTML report to FILE")
-    arguments = parser.parse_args(argv)
     if is_for_api := API_VARIABLE in os.environ:
         _die_with_caller()
+        add("--search", type=int, metavar="N", help="only search for the output in the first N bytes of standard input")
+    arguments = parser.parse_args(argv)
+    if is_for_api and arguments.search is not None:
+        stdout = sys.stdin.buffer.read(arguments.search)
+        print(json.dumps(search_for_output(read_stream(sys.stdin.buffer), stdout, arguments.deaths)))
+        return 0
     try:
         check_outputs([arguments.report], inputs=[0 if arguments.script == "-" else arguments.script])
         script = read_stream(sys.stdin.buffer) if arguments.script == "-" else read_file(Path(arguments.script))

@@ -190,7 +190,9 @@ def test_outcomes() -> None:
     assert daadkvs.outcomes(script).stdouts == {b"k:\xff\n", b"k:ERR_KEY\n"}
     assert daadkvs.outcomes(script, deaths=1).allows(b"")
     partial = daadkvs.outcomes(script, limit=1)
-    assert not partial.is_complete and partial.allows(b"other") is None
+    assert not partial.is_complete
+    assert [partial.allows(b"k:%s\n" % value) for value in (b"\xff", b"ERR_KEY", b"other")] == [True, True, False]
+    assert not partial.allows("") and daadkvs.outcomes(script, limit=1, deaths=1).allows("")
     with pytest.raises(DaadkvsError, match=r"^this is an HTML page"):
         daadkvs.outcomes("<html>")
 

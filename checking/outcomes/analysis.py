@@ -19,8 +19,6 @@ from checking.outcomes.schedules import shorten
 from checking.outcomes.search import STEPS
 from checking.outcomes.walk import can_print, find_outputs
 
-__all__ = ["LIMIT", "LineAnswers", "Outcome", "Outcomes", "outcomes"]
-
 LIMIT = 1000
 """The default maximum number of outputs to list."""
 
@@ -79,15 +77,18 @@ class Outcomes(NamedTuple):
         """Return whether the script can print *stdout*, even if not all outputs are listed. None means undecided."""
         if stdout in self.stdouts:
             return True
-        if self.is_complete:
-            return False
-        undecided = False
-        for deaths in possible_deaths(self.script, self.deaths):
-            verdict = can_print(Scenario(self.script, deaths, self.gossip), stdout, STEPS)
-            if verdict:
-                return True
-            undecided = undecided or verdict is None
-        return None if undecided else False
+        return False if self.is_complete else search_for_output(self.script, stdout, self.deaths, self.gossip)
+
+
+def search_for_output(script: bytes, stdout: bytes, deaths: int = 0, gossip: bool = True) -> bool | None:
+    """Return whether the script can print *stdout*, or None if the search runs out of steps."""
+    undecided = False
+    for dead in possible_deaths(script, deaths):
+        verdict = can_print(Scenario(script, dead, gossip), stdout, STEPS)
+        if verdict:
+            return True
+        undecided = undecided or verdict is None
+    return None if undecided else False
 
 
 def outcomes(

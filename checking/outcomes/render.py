@@ -11,9 +11,10 @@ from typing import Any
 
 from base.formats.omissions import more
 from base.system.text import clean, printable, to_text
-from checking.outcomes.analysis import LineAnswers, Outcome, Outcomes
+from checking.outcomes.analysis import Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import GAP, Plan
+from checking.outcomes.scenario import LineAnswers
 
 PAGE = Path(__file__).resolve().parent / "page.html"
 
