@@ -338,7 +338,6 @@ class ReplicaClock:
 
 _V = TypeVar("_V", bound=Versioned)
 
-replica_of = attrgetter("server", "incarnation")
 wire_dot_of = attrgetter("server", "incarnation", "counter")
 past_of = attrgetter("past")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")

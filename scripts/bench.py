@@ -19,8 +19,7 @@ if the machine's speed changed or other programs were busy.
 
 --release runs the same scripts in both checkouts, with gossip off. It compares the CPU time of all processes: the
 median ratio of 15 pairs of runs, or of 3 pairs if a run takes 6 s or more. For memory, it runs one pair, and adds up
-the peak resident sizes of the master, the servers and the clients, so a shared page counts several times. A goal such
-as "1.15 × 0.7.0" is checked only if the other checkout is that release.
+the peak resident sizes of the master, the servers and the clients, so a shared page counts several times.
 """
 
 from __future__ import annotations

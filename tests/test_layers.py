@@ -17,7 +17,7 @@ from scripts.dev.driver import ROOT
 
 LAYERS = (
     "scripts",
-    "tools outcomes",
+    "tools",
     "checking",
     "master",
     "control",

@@ -202,7 +202,7 @@ class Lock:
 class FolderLock(Lock):
     """A `Lock` that also holds an flock on the file's folder, so that deleting the file lets nobody else in.
 
-    The record lock is still needed: other machines and releases before 0.7.14 see only that one.
+    The record lock is still needed: other machines see only that one.
 
     The holder must not fork without exec, because the child would share the flock and could outlive it.
     """

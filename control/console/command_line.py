@@ -314,7 +314,7 @@ def _add_master_options(parser: argparse.ArgumentParser) -> None:
         "overwritten, unless it is a script or an input)",
     )
     # For tests: servers abort a batch whose answers exceed this size. The output does not change.
-    parser.add_argument("--group-limit", dest="batch_limit", metavar="BYTES", type=_bytes, help=argparse.SUPPRESS)
+    parser.add_argument("--batch-limit", metavar="BYTES", type=_bytes, help=argparse.SUPPRESS)
 
 
 def _add_engine_options(parser: argparse.ArgumentParser) -> None:

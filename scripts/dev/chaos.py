@@ -87,7 +87,7 @@ class Round:
         if self.plan.delay != "0ms":
             self._options += ["--delay", self.plan.delay]
         if self.plan.limit is not None:
-            self._options += ["--group-limit", str(self.plan.limit)]
+            self._options += ["--batch-limit", str(self.plan.limit)]
         self._master: MasterProcess
 
     def run(self) -> None:

@@ -21,69 +21,52 @@ SHORT_RUN_SECONDS = 6.0
 
 MEMORY_PER_KEY = "memory-per-key"
 
-ALIASES = {"puts": "overwrites", "stabilizes": "overwrites"}
-"""Released names of workloads that another one covers."""
+GOAL = 1.05
+"""The largest ratio to the other release that counts as no slowdown."""
 
 
 class Workload(NamedTuple):
-    """A script, and the goals for its CPU time and memory as ratios to an earlier release."""
+    """A script to run in both checkouts."""
 
     description: str
     script: str
-    cpu_goal: float
-    memory_goal: float | None = None
-    """Memory is measured only if it has a goal."""
+    measures_memory: bool = False
     options: tuple[str, ...] = ()
-    release: str = "0.4.0"
-    """The release that the goals refer to."""
 
 
 def compare_release(checkout: Path, names: Sequence[str] = ()) -> Iterator[Row]:
     """Run the workloads with these *names*, or else all of them, here and in *checkout* in turns."""
     known = workloads()
-    version = subprocess.check_output([*_master(checkout), "--version"], text=True).split()[-1]
-    for name in dict.fromkeys(ALIASES.get(name, name) for name in names or comparison_names()):
+    for name in dict.fromkeys(names or comparison_names()):
         if name == MEMORY_PER_KEY:
             ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
-            row = Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.2)
-            yield name_goal(row, "0.4.0", version)
+            yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", GOAL)
         else:
-            yield from (name_goal(row, known[name].release, version) for row in _compare(known[name], checkout))
-
-
-def name_goal(row: Row, release: str, compared: str) -> Row:
-    """Name the *release* that a row's goal refers to. The goal counts only if that release is the *compared* one."""
-    name = f"{row.name} (goal: {row.goal:g} × {release})"
-    return row._replace(name=name, goal=row.goal if release == compared else None)
+            yield from _compare(known[name], checkout)
 
 
 def comparison_names() -> list[str]:
     """List the names that `compare_release` accepts."""
-    return [*workloads(), MEMORY_PER_KEY, *ALIASES]
+    return [*workloads(), MEMORY_PER_KEY]
 
 
 def _compare(workload: Workload, checkout: Path) -> Iterator[Row]:
     measure = partial(_cpu_seconds, workload.script, workload.options)
     pairs = 15 if measure(ROOT) < SHORT_RUN_SECONDS else 3
     ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), pairs)
-    yield Row(f"CPU time of {workload.description}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", workload.cpu_goal)
-    if workload.memory_goal is not None:
+    yield Row(f"CPU time of {workload.description}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", GOAL)
+    if workload.measures_memory:
         measure = partial(_peak_megabytes, workload.script, workload.options)
         ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), 1)
         name = f"peak memory of {workload.description}"
-        yield Row(name, f"{ours:.1f} MB", f"{theirs:.1f} MB", ratio, "×", workload.memory_goal)
+        yield Row(name, f"{ours:.1f} MB", f"{theirs:.1f} MB", ratio, "×", GOAL)
 
 
 def compare_large_runs(checkout: Path) -> Iterator[Row]:
     """Run each workload with long vector clocks once here and once in *checkout*."""
     for name, script in _large_workloads():
-        ours = _cpu_seconds(script, (), ROOT)
-        try:
-            theirs = _cpu_seconds(script, (), checkout)
-        except subprocess.CalledProcessError:  # 0.3.0 kills healthy servers in the largest cluster
-            yield Row(f"CPU time of {name}", f"{ours:.0f} s", "failed", ours, "s")
-        else:
-            yield Row(f"CPU time of {name}", f"{ours:.0f} s", f"{theirs:.0f} s", ours / theirs, "×")
+        ours, theirs = _cpu_seconds(script, (), ROOT), _cpu_seconds(script, (), checkout)
+        yield Row(f"CPU time of {name}", f"{ours:.0f} s", f"{theirs:.0f} s", ours / theirs, "×")
 
 
 def _large_workloads() -> Iterator[tuple[str, str]]:
@@ -104,14 +87,13 @@ def workloads() -> dict[str, Workload]:
 def _replication() -> dict[str, Workload]:
     """Return workloads that spend much of their time on replicating or recovering writes."""
 
-    def workload(description: str, commands: str, memory_goal: float | None = None) -> Workload:
-        script = cluster(5, 5) + commands + "stabilize\n" + prints(1)
-        return Workload(description, script, 1.15, memory_goal, release="0.7.0")
+    def workload(description: str, commands: str, measures_memory: bool = False) -> Workload:
+        return Workload(description, cluster(5, 5) + commands + "stabilize\n" + prints(1), measures_memory)
 
     rounds = (puts(10_000, 10_000, 16, 5) + "stabilize\n") * 6
     revivals = puts(30_000, 30_000, 16, 5) + "stabilize\n" + "killServer 0\njoinServer 0\n" * 6
     return {
-        "distinct-keys": workload("60,000 puts to distinct keys", puts(60_000, 60_000, 16, 5), memory_goal=1.15),
+        "distinct-keys": workload("60,000 puts to distinct keys", puts(60_000, 60_000, 16, 5), measures_memory=True),
         "overwrites": workload("6 rounds of 10,000 puts to the same 10,000 keys, and a stabilize", rounds),
         "five-siblings": workload("60,000 puts that cycle through 12,001 keys", puts(60_000, 12_001, 16, 5)),
         "revivals": workload("30,000 distinct puts, a stabilize, and 6 revivals of one server", revivals),
@@ -125,19 +107,21 @@ def _ordinary_workloads() -> dict[str, Workload]:
     mixed = "".join(f"put {100 + n % 5} k{n % 1000} {n:016}\nget {100 + n % 5} k{n % 1000}\n" for n in range(10_000))
     gets = five + puts(5, 5, 16, 5) + "stabilize\n" + "get 100 k1\n" * 5000
     found = {
-        "two-connections": Workload("20,000 puts and gets with two connections", five + second + mixed, 1.1, 1.2),
-        "single-gets": Workload("5,000 gets, one at a time", gets, 1.1, 1.2, ("--no-pipeline",)),
-        "restarts": Workload("200 cycles of put, kill, join and stabilize", restart_script(200), 1.6),
+        "two-connections": Workload(
+            "20,000 puts and gets with two connections", five + second + mixed, measures_memory=True
+        ),
+        "single-gets": Workload("5,000 gets, one at a time", gets, measures_memory=True, options=("--no-pipeline",)),
+        "restarts": Workload("200 cycles of put, kill, join and stabilize", restart_script(200)),
     }
-    for size, goal in ((50, 1.15), (200, 1.4)):
+    for size in (50, 200):
         rounds = (puts(10 * size, 10 * size, 16, size, first=1000) + "stabilize\n") * 3
         description = f"{size} servers and {size} clients, 3 rounds of puts and stabilize"
-        found[f"scale-{size}"] = Workload(description, cluster(size, size, first=1000) + rounds, goal)
+        found[f"scale-{size}"] = Workload(description, cluster(size, size, first=1000) + rounds)
     stale = five + second + "put 100 stale v\nbreakConnection 100 0\ncreateConnection 100 0\n"
     for period in (50, 300, 2000):
         work = (puts(period - 1, 1000, 16, 5) + "get 100 stale\n") * (20_000 // period)
         description = f"20,000 puts with a get that fails over every {period:,} lines"
-        found[f"fail-over-{period}"] = Workload(description, stale + work, 1.5)
+        found[f"fail-over-{period}"] = Workload(description, stale + work)
     return found
 
 
@@ -160,17 +144,17 @@ def _conflicts() -> dict[str, Workload]:
         "conflicts-5": Workload(
             "5 servers that all write the same 500 keys, with a stabilize every 2,000 of 20,000 puts",
             five + rounds(5, 500, 2000, 10) + prints(5),
-            1.5,
-            1.2,
+            measures_memory=True,
         ),
         "conflicts-50": Workload(
-            "50 servers that all write the same 50 keys, 3 rounds", fifty + rounds(50, 50, 2500, 3), 2.1, 1.2
+            "50 servers that all write the same 50 keys, 3 rounds",
+            fifty + rounds(50, 50, 2500, 3),
+            measures_memory=True,
         ),
-        "conflicts-200": Workload("one key written at each of 200 servers", large + shared, 2.3),
+        "conflicts-200": Workload("one key written at each of 200 servers", large + shared),
         "conflicts-200-clocks": Workload(
             "one key written at each of 200 servers, with long clocks that all differ",
             large + own + "stabilize\n" + own + visits + shared,
-            2.3,
         ),
     }
 

@@ -31,7 +31,7 @@ def python(tmp_path: Path) -> str:
 
 
 def test_piped_script_without_the_tools(python: str, tmp_path: Path) -> None:
-    for folder in ("tools", "checking", "control/remote", "outcomes", "scripts"):
+    for folder in ("tools", "checking", "control/remote", "scripts"):
         shutil.rmtree(tmp_path / folder)
     done = subprocess.run([python, tmp_path / "master.py"], input=SCRIPT.read_bytes(), capture_output=True)
     assert (done.stdout, done.stderr, done.returncode) == (SCRIPT.with_suffix(".out").read_bytes(), b"", 0)

@@ -80,7 +80,7 @@ def test_wheel_has_exactly_the_product(wheel: Path) -> None:
     paths = [*(ROOT / name for name in ROOT_MODULES), *ROOT.glob("examples/**/*.txt")]
     paths += [path for folder in PACKAGES for path in (ROOT / folder).rglob("*") if path.is_file()]
     names = {str(path.relative_to(ROOT)) for path in paths if path.suffix != ".pyc"}
-    elsewhere = ("scripts/", "outcomes/", "daadkvs.py", "base/py.typed")
+    elsewhere = ("scripts/", "daadkvs.py", "base/py.typed")
     product = {f"daadkvs/app/{name}" for name in names if not name.startswith(elsewhere)}
     scripts = {name for name in wheel_files(wheel) if name.startswith("daadkvs/app/scripts/")}
     assert wheel_files(wheel) - scripts == product | {"daadkvs.py", "daadkvs/py.typed"}
@@ -372,10 +372,3 @@ def test_target_install(wheel: Path, tmp_path: Path) -> None:
 def test_outcomes_from_python(installed: Path, tmp_path: Path) -> None:
     program = f"import daadkvs; print(*(daadkvs.outcomes(s).stdouts for s in {(SCRIPT, SCRIPT.encode())!r}))"
     assert output(installed / "bin" / "python", "-c", program, cwd=tmp_path) == "{b'k:v\\n'} {b'k:v\\n'}\n"
-
-
-@pytest.mark.long
-def test_checkout_analysis_beside_users_outcomes_module(tmp_path: Path) -> None:
-    (tmp_path / "outcomes.py").write_text("import checking.outcomes.analysis as ours; print(ours.__file__)")
-    found = output(sys.executable, "outcomes.py", cwd=tmp_path, PYTHONPATH=str(ROOT))
-    assert found == f"{ROOT}/checking/outcomes/analysis.py\n"

@@ -78,7 +78,7 @@ def test_json_explains_err_dep_before_later_puts(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_large_answers_shrink_batches(tmp_path: Path) -> None:
     script = "joinServer 0\njoinClient 5 0\nput 5 k 0123456789\n" + "get 5 k\n" * 1000
-    result, events = run_traced(tmp_path, script, "--group-limit", "3000")
+    result, events = run_traced(tmp_path, script, "--batch-limit", "3000")
     assert result.stdout == b"k:0123456789\n" * 1000
     assert 1 <= events["aborted"] <= 3
     assert events["command"] == 2

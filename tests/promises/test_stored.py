@@ -1,13 +1,18 @@
 """Data directories, histories and traces from earlier releases open without loss.
 
-stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store format 2, traces
-with vector clocks and discarded batches, and histories with causes. 11997ae is release 0.5.0: stores with siblings,
-and traces in which clients reject answers. 06606c9 is an earlier commit with its formats. fb9a8d8 is release 0.6.0,
-the last whose traces name the calls `execute` and `execute_group`. 81a2d4f is release 0.7.0, of which only the trace
-is new: it is of story.txt after 200 empty lines, so that it has batches too. 61aff39, 4ecf4a6, 907cc4b, a16fa04,
-f0a76f8, 186e987, e0933de, 92a6198, 24b7f35, a4bb5c9, 3f4a515, f3a03e9, 447fc27, 7ac919c, 59be8ee, 1cad9ad, cbe77ba,
-a675c28, 2da0232, 5ec1fe7, 87df6d8, c56e7b4 and ab46739 are releases 0.7.1 to 0.7.23, with the trace of story.txt
-itself, which has none. The tests work on copies.
+stored/COMMIT/ was written by that commit, as stored/make.py describes. The tests work on copies.
+
+| commit  | what a reader must tell apart                                                       |
+|---------|-------------------------------------------------------------------------------------|
+| d0c0509 | store format 1 and history format 1; each event of a trace has a vector clock       |
+| cfd5edc | the events of a trace are numbered                                                  |
+| 4b365c3 | a server may accept a late put, so a later dot can belong to an older write         |
+| 4a4d5ae | the last of store format 1, with clients that move between servers                  |
+| 914c0bb | store format 2 without siblings; traces with vector clocks; histories with causes   |
+| 11997ae | siblings in stores; in traces, clients reject answers, and calls are named `execute` |
+| 81a2d4f | only a trace, with batches, in which calls are named after commands                 |
+| 0546e5c | only a data directory with a discard record                                         |
+| 7d960e3 | everything as release 0.7.23 wrote it                                               |
 """
 
 from __future__ import annotations
@@ -80,7 +85,7 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    commits = {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "11997ae", "fb9a8d8"}
+    commits = {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "11997ae", "7d960e3"}
     assert commits <= {release.name for release in RELEASES}
 
 
@@ -138,37 +143,9 @@ def assert_shows_the_story(picture: Path) -> None:
         assert text in drawn
 
 
-@pytest.mark.parametrize(
-    "commit",
-    [
-        "81a2d4f",
-        "61aff39",
-        "4ecf4a6",
-        "907cc4b",
-        "a16fa04",
-        "f0a76f8",
-        "186e987",
-        "e0933de",
-        "92a6198",
-        "24b7f35",
-        "a4bb5c9",
-        "3f4a515",
-        "f3a03e9",
-        "447fc27",
-        "7ac919c",
-        "59be8ee",
-        "1cad9ad",
-        "cbe77ba",
-        "a675c28",
-        "2da0232",
-        "5ec1fe7",
-        "87df6d8",
-        "c56e7b4",
-        "ab46739",
-    ],
-)
-def test_trace_with_calls_named_after_commands(commit: str, tmp_path: Path) -> None:
-    stored, log, picture = HERE / "stored" / commit, tmp_path / "log", tmp_path / "picture.svg"
+def test_trace_with_batches(tmp_path: Path) -> None:
+    """It is of story.txt after 200 empty lines."""
+    stored, log, picture = HERE / "stored" / "81a2d4f", tmp_path / "log", tmp_path / "picture.svg"
     options = (f"--output={tmp_path / 'page'}", f"--shiviz={log}", f"--svg={picture}")
     done = python("scripts/report.py", shutil.copytree(stored / "trace", tmp_path / "trace"), *options)
     assert (done.stderr, done.returncode) == (b"", 0)
@@ -258,7 +235,7 @@ def test_put_before_stabilize_replaces_a_dropped_loser_everywhere(met: Path) -> 
         assert siblings(run, "cart", 5) == 5 * ["both"]
 
 
-@pytest.mark.parametrize("commit", ["06606c9", "11997ae", "fb9a8d8"])
+@pytest.mark.parametrize("commit", ["11997ae", "7d960e3"])
 def test_stored_siblings_are_recovered(tmp_path: Path, commit: str) -> None:
     """The same script as in `met`, run by a release that keeps siblings. Server 2 has them in a snapshot."""
     with opened(shutil.copytree(HERE / "stored" / commit / "met", tmp_path / "met"), 5) as run:

@@ -12,8 +12,7 @@ from scripts.bench import Calibration, calibrate, warning
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from scripts.dev.comparison import compare
 from scripts.dev.driver import ROOT
-from scripts.dev.measure import Row, cpu_seconds
-from scripts.dev.release_comparison import ALIASES, comparison_names, name_goal, workloads
+from scripts.dev.measure import cpu_seconds
 from scripts.dev.tool_benchmarks import SHAPES, measure_shape
 
 pytestmark = pytest.mark.long
@@ -33,17 +32,6 @@ def test_busy_machine_gets_a_warning() -> None:
             assert "please try again when it is idle" in (warning(*pair) or "")
     busy = idle._replace(others=0.5)
     assert "other programs were busy" in (warning(busy, busy) or "")
-
-
-def test_goal_counts_only_against_its_release() -> None:
-    missed = Row("puts", "2 s", "1 s", 2.0, "×", 1.5)
-    rows = [name_goal(missed, "0.5.0", compared) for compared in ("0.5.0", "0.6.0")]
-    assert [(row.name, row.met) for row in rows] == [("puts (goal: 1.5 × 0.5.0)", met) for met in (False, True)]
-
-
-def test_released_names_of_workloads() -> None:
-    for name in ("puts", "distinct-keys", "stabilizes"):
-        assert name in comparison_names() and ALIASES.get(name, name) in workloads()
 
 
 def test_calibration_and_baselines() -> None:

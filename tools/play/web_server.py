@@ -214,22 +214,12 @@ class _Handler(BaseHTTPRequestHandler):
         if path == "/hello":
             return {"report": server.report_path, **server.api.contents()}
         if path == "/open":
-            name, adjusts_gossip = _parse_open_query(query)
-            server.api.open(body, name, adjusts_gossip)
+            server.api.open(body, unquote(query), adjusts_gossip=True)
             return {}
         reply = server.api.handle(path, json.loads(body))
         if reply is None:
             raise RequestError(HTTPStatus.NOT_FOUND, "there is no such request")
         return reply
-
-
-def _parse_open_query(query: str) -> tuple[str, bool]:
-    """Return the file name in `NAME` or `NAME&gossip=auto`, and whether it has that flag.
-
-    `parse_qs` would misread a name that has an unescaped `&`, `=` or `+`.
-    """
-    name = query.removesuffix("&gossip=auto")
-    return unquote(name), name != query
 
 
 def _matches(given: str, secret: str) -> bool:

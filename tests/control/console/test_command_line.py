@@ -59,8 +59,8 @@ def test_conflicting_options(options: tuple[str, ...], why: str) -> None:
         ("--trace", "/dev/null/below"),
         ("--trace", "/proc"),
         ("--history", "/proc/none/below"),
-        ("--group-limit", "-1"),
-        ("--group-limit", "1e3"),
+        ("--batch-limit", "-1"),
+        ("--batch-limit", "1e3"),
     ],
     ids=" ".join,
 )

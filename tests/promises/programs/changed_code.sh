@@ -1,6 +1,6 @@
 # docs/change-the-store.md: See what the code does; docs/reference.md: Gossip in scripts.
 mkdir copy
-(cd "$DAADKVS" && cp -r ./*.py console control formats protocol rpc "$HOME/copy")
+(cd "$DAADKVS" && cp -r ./*.py base control node "$HOME/copy")
 cat >> copy/model.py <<'END'
 
 def get(self, key, get=Model.get):

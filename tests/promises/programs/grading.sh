@@ -39,7 +39,7 @@ grade() {
 }
 grade lessons --init
 python3 -c 'import tomllib; print(*tomllib.load(open("lessons/tests.toml", "rb")))'
-# Up to 0.7.5, --init enabled these lines, which override the header. Such a file keeps its meaning.
+# These lines override the header.
 sed 's/^# points = 1$/points = 1/' lessons/tests.toml > enabled && mv enabled lessons/tests.toml
 grade lessons --submissions handed-in/* --csv marks.csv --json marks.json --tap results.tap --summary summary.md --junit junit.xml
 sed 's/,suite .*/,/' marks.csv

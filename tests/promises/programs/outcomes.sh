@@ -42,5 +42,7 @@ print(result.is_always_the_same, result.is_complete, result.is_exact, result.at_
 print(sorted(result.stdouts), sorted(outcome.stdout for outcome in result.outcomes), result.lines[-1].depends)
 print(result.allows(b"colour:red\n"), result.allows(b"colour:blue\n"))
 print(len(outcomes(script, limit=1000, deaths=1).outcomes))
+limited = outcomes(script, limit=1)
+print(limited.is_complete, [limited.allows(b"colour:%s\n" % value) for value in (b"red", b"ERR_KEY", b"blue")])
 END
 PYTHONPATH=$DAADKVS python use.py

@@ -46,3 +46,7 @@ with Run(gossip_interval=0) as run:
     run.break_connection(0, 1)
     show(run.snapshot(second["number"]))
     print(run.hosts(), "snapshot" in str(run.history()))
+    run.shape_connection(5, 0, "1ms", loss="50%")
+    run.script("get 5 colour\nprintStore 0\n" * 20)
+    lost = run.snapshot()["lost"]
+    print("lost", {frozenset((one["from"], one["to"])) for one in lost}, all(one["time"] > 0 for one in lost))

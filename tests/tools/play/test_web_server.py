@@ -90,9 +90,8 @@ def test_typos_stay_out_of_the_script(play: PlayProcess) -> None:
 
 @pytest.mark.long
 def test_query_of_open_is_a_file_name(play: PlayProcess) -> None:
-    for query in ("a&b=c+d%20e.txt", "a&b=c+d%20e.txt&gossip=auto"):
-        play.request("POST", f"/open?{query}", NEW_SCRIPT, Daadkvs_Secret=play.secret)
-        assert play.post("news", seen=0)["title"] == "a&b=c+d e.txt"
+    play.request("POST", "/open?a&b=c+d%20e.txt", NEW_SCRIPT, Daadkvs_Secret=play.secret)
+    assert play.post("news", seen=0)["title"] == "a&b=c+d e.txt"
 
 
 def test_starts_without_dns_and_stops_when_idle(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -67,7 +67,7 @@ def test_batches_make_no_difference(tmp_path: Path) -> None:
     assert differences(one, added)["stores"] == (8, "After line 209 of B, server 0 has no z in A, and has z = 1 in B.")
 
 
-@pytest.mark.parametrize("release", ["fb9a8d8", "914c0bb"])
+@pytest.mark.parametrize("release", ["11997ae", "914c0bb"])
 def test_batches_of_an_earlier_release_make_no_difference(release: str, tmp_path: Path) -> None:
     stored = ROOT / "tests" / "promises" / "stored"
     assert count_batches(stored / release / "trace")

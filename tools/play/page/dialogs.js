@@ -95,7 +95,7 @@ export class Dialogs {
   showOpen() {
     const onchange = () => {
       const [file] = picker.files;
-      if (file) this.replaceScript(`open?${encodeURIComponent(file.name)}&gossip=auto`, file);
+      if (file) this.replaceScript(`open?${encodeURIComponent(file.name)}`, file);
     };
     const picker = element("input", { type: "file", hidden: "", onchange });
     this.show("Open a script", picker, [
