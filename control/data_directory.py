@@ -36,9 +36,9 @@ from pathlib import Path
 from random import randrange
 from urllib.parse import quote, unquote
 
+from base.formats.store_folder import largest_timestamp
 from base.formats.wal import MAGIC, StorageError
 from base.system.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
-from storage import largest_timestamp
 
 LARGEST_CLOCK = 1 << 60
 """The largest valid bound. Microseconds since 1970 reach it in the year 38,500."""

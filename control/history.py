@@ -19,16 +19,16 @@ from pathlib import Path
 from typing import Any, assert_never
 
 from base.formats.causes import Cause
+from base.formats.commands import Command
 from base.formats.messages import (
-    Command,
     CommandOutcome,
     Done,
     Missing,
     NoValue,
     PrintedStore,
+    StaleAnswers,
     Store,
     Stored,
-    Unsatisfied,
     Value,
 )
 from base.system.text import to_text
@@ -83,7 +83,7 @@ class History:
                 value, extra = _pair(command.key, read), f', "server": {server}, "timestamp": {timestamp}'
             case NoValue(server):
                 extra = f', "server": {server}, "answer": "{Missing.KEY.value}"'
-            case Unsatisfied():
+            case StaleAnswers():
                 extra = f', "answer": "{Missing.DEPENDENCY.value}"'
             case Store(server, entries):
                 value = f"[{', '.join(_pair(key, read) for key, read, _ in entries)}]"

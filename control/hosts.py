@@ -12,11 +12,11 @@ from typing import Protocol
 
 from base.diagnostics import module_output
 from base.formats.limits import EXIT_TIMEOUT_SECONDS
+from base.formats.store_folder import cut_batch, folder_of, holds_store
 from base.processes.run_directory import RunDirectory, check_length
 from base.processes.spawner import ForkServer, Roles
 from base.rpc import transport
 from control.language.grammar import CommandError
-from storage import cut_batch, folder_of, holds_store
 
 
 class EngineError(Exception):

@@ -23,7 +23,8 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from base.system.text import printable, read_file
+from base.system.display import printable
+from base.system.text import read_file
 from control.output_paths import OutputError, UsersFileError, check_outputs, open_output
 from tools.cli.shared import at_least, make_parser, minutes, run_main, show_progress
 from tools.cli.stopping import deferred_signals
@@ -32,7 +33,7 @@ from tools.grading.gradescope.schedule import longest_run, longest_time
 from tools.grading.judging.suite import Suite, SuiteError, read_suite
 from tools.grading.results.explain import explain
 from tools.grading.results.scoring import total_points
-from tools.grading.running.sandbox import Limits
+from tools.grading.running.program import Limits
 
 MIB = 1 << 20
 

@@ -34,8 +34,8 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
+from base.system.display import printable
 from base.system.process_table import HAS_PROC
-from base.system.text import printable
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
@@ -72,7 +72,8 @@ from tools.grading.results.reporters import FORMATS, text
 from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import BUG, concerning, exit_message
-from tools.grading.running.sandbox import Limits, user_problem
+from tools.grading.running.launch import user_problem
+from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
 MIB = 1 << 20

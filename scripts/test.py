@@ -30,8 +30,8 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
+from base.system.display import listed, printable
 from base.system.foreground import is_in_foreground
-from base.system.text import listed, printable
 from control.output_paths import OutputError
 from tools.cli.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.replay import with_header
@@ -48,7 +48,7 @@ from tools.grading.judging.settings import CaseSettings, SettingError, Submissio
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
 from tools.grading.running import cmake
 from tools.grading.running.grader_failures import exit_message
-from tools.grading.running.sandbox import Limits
+from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 from tools.grading.short_scripts import short_scripts
 

@@ -144,6 +144,12 @@ def test_source_does_not_import_tests() -> None:
 
 def test_history_checker_is_independent_of_the_store() -> None:
     checker = {name for name in imports() if name.startswith("checking.history")}
-    shared = {"base.formats.causes", "base.formats.commands", "base.system.text", "base.formats.limits"}
+    shared = {
+        "base.formats.causes",
+        "base.formats.commands",
+        "base.system.text",
+        "base.system.display",
+        "base.formats.limits",
+    }
     assert "checking.history.checker" in checker
     assert {b for a in checker | shared for b in imports()[a]} <= checker | shared

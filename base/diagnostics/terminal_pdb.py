@@ -13,7 +13,7 @@ from functools import cache
 from typing import Any, TextIO
 
 from base.diagnostics import tagged_output
-from base.system.text import PASTE_OFF, PASTE_ON
+from base.system.display import PASTE_OFF, PASTE_ON
 
 
 class TerminalPdb(pdb.Pdb):

@@ -33,7 +33,6 @@ from typing import Any, NamedTuple, TypeVar
 
 import msgpack
 
-from base.formats.commands import Command as Command
 from base.formats.limits import MAX_KEY, MAX_VALUE
 from base.formats.validation import check_bytes, check_numbers, decoder
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, Version, WireClock
@@ -216,7 +215,7 @@ class NoValue(NamedTuple):
     server: int
 
 
-class Unsatisfied(NamedTuple):
+class StaleAnswers(NamedTuple):
     """The session has seen a newer version of the key than any server that answered (ERR_DEP)."""
 
     server: int | None = None
@@ -236,7 +235,7 @@ class UncertainPut(NamedTuple):
     why: str = "the server was lost before it answered"
 
 
-class Unusable(NamedTuple):
+class NoUsableServer(NamedTuple):
     """The client cannot reach any server. Nothing changed."""
 
 
@@ -257,10 +256,10 @@ class Done(NamedTuple):
     """A command succeeded and has no result."""
 
 
-OperationSuccess = Stored | Value | NoValue | Unsatisfied
+OperationSuccess = Stored | Value | NoValue | StaleAnswers
 """The result of a put or get that did not fail."""
 
-OperationOutcome = OperationSuccess | Refusal | UncertainPut | Unusable
+OperationOutcome = OperationSuccess | Refusal | UncertainPut | NoUsableServer
 """The result of a put or get, which the client returns to the master."""
 
 CommandOutcome = OperationSuccess | PrintedStore | Store | Done
@@ -270,10 +269,10 @@ _TYPES: dict[str, Callable[..., OperationOutcome]] = {
     "stored": Stored,
     "value": Value,
     "ERR_KEY": NoValue,
-    "ERR_DEP": Unsatisfied,
+    "ERR_DEP": StaleAnswers,
     "refused": Refusal,
     "uncertain": UncertainPut,
-    "unusable": Unusable,
+    "unusable": NoUsableServer,
 }
 _NAMES = {kind: name for name, kind in _TYPES.items()}
 
@@ -281,14 +280,14 @@ _NAMES = {kind: name for name, kind in _TYPES.items()}
 def outcome_of(answer: GetAnswer, server: int, has_siblings: bool = False) -> OperationSuccess:
     """Convert a session's answer to a get, which it has from *server*, into an outcome."""
     if isinstance(answer, str):
-        return NoValue(server) if answer == Missing.KEY.value else Unsatisfied(server)
+        return NoValue(server) if answer == Missing.KEY.value else StaleAnswers(server)
     value, timestamp = answer
     return Value(value, server, timestamp, has_siblings)
 
 
 def outcome_to_wire(outcome: OperationOutcome) -> tuple[Any, ...]:
     """Encode an outcome as its name followed by its fields, such as `("stored", server, timestamp)`."""
-    if type(outcome) is Unsatisfied and outcome.server is None:
+    if type(outcome) is StaleAnswers and outcome.server is None:
         return (Missing.DEPENDENCY.value,)
     return (_NAMES[type(outcome)], *outcome)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from base.system.text import printable, shown
+from base.system.display import printable, shown
 
 CONTEXT_BYTES = 20
 """How many bytes `excerpts` shows on each side of a difference."""

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import assert_never
 
+from base.formats.commands import Command
 from base.formats.messages import (
-    Command,
     CommandOutcome,
     Done,
     GetAnswer,
     Missing,
     NoValue,
     PrintedStore,
+    StaleAnswers,
     Store,
     Stored,
-    Unsatisfied,
     Value,
     Write,
 )
@@ -43,7 +43,7 @@ def printed(command: Command, outcome: CommandOutcome) -> list[bytes]:
             return [*line(command.key, value)]
         case NoValue():
             return [*line(command.key, Missing.KEY.value.encode())]
-        case Unsatisfied():
+        case StaleAnswers():
             return [*line(command.key, Missing.DEPENDENCY.value.encode())]
         case PrintedStore(chunks):  # already formatted by the server, with `lines`
             return chunks

@@ -44,6 +44,7 @@ from typing import NamedTuple
 
 import msgpack
 
+from base.system.display import escape_surrogates
 from base.system.files import open_file, remove, sync, write_all
 
 
@@ -75,16 +76,11 @@ class StorageError(Exception):
     """A file operation failed. The message names the file and the reason."""
 
     def __init__(self, text: str) -> None:
-        super().__init__(printable(text))
+        super().__init__(escape_surrogates(text))
 
 
 class UncertainAppendError(StorageError):
     """A record could be neither synced nor removed, so a recovery may find it."""
-
-
-def printable(text: str) -> str:
-    """Escape the bytes that aren't UTF-8, which file names may contain."""
-    return text.encode("utf-8", "backslashreplace").decode()
 
 
 class Progress:
@@ -266,7 +262,7 @@ class Scan:
         return None
 
     def _report(self, offset: int, what: str) -> None:
-        self.corruptions.append(printable(f"{self.path}: offset {offset}: {what}"))
+        self.corruptions.append(escape_surrogates(f"{self.path}: offset {offset}: {what}"))
 
     def _is_whole_snapshot(self) -> bool:
         if not self.records or self.records[-1].kind != RecordKind.SNAPSHOT_END:

@@ -21,7 +21,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from base.rpc import tls
-from base.rpc.connection import Listener, ResourceLimitError, UnreachableError, describe_error
+from base.rpc.errors import ResourceLimitError, UnreachableError, describe_error
+from base.rpc.listener import Listener
 from base.system.deadline import Deadline
 
 MAX_SOCKET_PATH = 103

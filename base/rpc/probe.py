@@ -15,7 +15,7 @@ from contextlib import closing
 from typing import Any
 
 from base.formats.limits import PROBE_SECONDS
-from base.rpc.connection import Reply
+from base.rpc.connection import ResultSlot
 from base.rpc.transport import CallError, Remote, ResourceLimitError, UnresponsiveError
 from base.system.deadline import TimeBudget
 
@@ -52,7 +52,7 @@ class ProbingRemote(Remote):
         self.grace_period = timeout / 2
         """The seconds that the probe and the extension may take together."""
 
-    def wait_for(self, reply: Reply, deadline: TimeBudget) -> Any:
+    def wait_for(self, reply: ResultSlot, deadline: TimeBudget) -> Any:
         try:
             return super().wait_for(reply, deadline)
         except UnresponsiveError:

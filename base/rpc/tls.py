@@ -11,7 +11,7 @@ Pitfalls that this module avoids:
 
 - `SSLSocket.shutdown` drops the encryption and continues in plain text, so we call the plain socket's method.
 - `poll` can't see bytes that TLS has already decrypted. TLS decrypts one record of at most `RECORD_BYTES` at a time,
-  and base/rpc/connection.py always reads at least that much, so none are left behind.
+  and stream.py always reads at least that much, so none are left behind.
 - Session tickets would make a socket readable without any data, so none are sent.
 - A connection closed by the peer shows only as `POLLRDHUP`, not as `POLLHUP` like a Unix socket.
 - With OpenSSL 3.4 or later, a failed `send` or `recv` can leave its error in a per-thread queue. The next call that has
@@ -30,7 +30,8 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from base.formats.limits import HOST_TIMEOUT_SECONDS
-from base.rpc.connection import Listener, ResourceLimitError, UnreachableError, UnresponsiveError, describe_error
+from base.rpc.errors import ResourceLimitError, UnreachableError, UnresponsiveError, describe_error
+from base.rpc.listener import Listener
 from base.system.deadline import Deadline
 
 HANDSHAKE_SECONDS = 10.0
@@ -65,7 +66,7 @@ class Endpoint(NamedTuple):
 
 
 class _TlsSocket(ssl.SSLSocket):
-    """A TLS socket that behaves like a plain non-blocking one, as base/rpc/connection.py expects."""
+    """A TLS socket that behaves like a plain non-blocking one, as stream.py expects."""
 
     def recv(self, buflen: int = 1024, flags: int = 0) -> bytes:
         try:

@@ -32,30 +32,26 @@ from base.rpc.addresses import (
     new_address,
     peer_pids,
 )
-from base.rpc.connection import (
-    HANGUP,
-    MAX_MESSAGE,
+from base.rpc.connection import ClosedByPeerError, Connection, ProtocolError, ResultSlot, close_reason_frame
+from base.rpc.errors import (
     CallError,
-    CallInterruptedError,
-    ClosedByPeerError,
-    Connection,
-    Listener,
-    ProtocolError,
     RemoteError,
-    Reply,
     ResourceLimitError,
-    Service,
-    StalledError,
     UnreachableError,
     UnresponsiveError,
-    check_interrupt,
-    clear_interrupt,
-    close_reason_frame,
-    defer_interrupts,
     describe_error,
-    set_interrupt_fd,
 )
 from base.rpc.fair_deadline import Awaited, CallDeadline
+from base.rpc.interrupts import (
+    CallInterruptedError,
+    check_interrupt,
+    clear_interrupt,
+    defer_interrupts,
+    set_interrupt_fd,
+)
+from base.rpc.listener import Listener
+from base.rpc.service import Service
+from base.rpc.stream import HANGUP, MAX_MESSAGE, StalledError
 from base.system.deadline import TimeBudget
 
 __all__ = [  # re-exported, so that other layers need only this module
@@ -176,7 +172,7 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
 class Pending:
     """A call in flight."""
 
-    def __init__(self, remote: Remote, reply: Reply, name: str, traced: bool) -> None:
+    def __init__(self, remote: Remote, reply: ResultSlot, name: str, traced: bool) -> None:
         self.remote = remote
         self._reply = reply
         self._name = name
@@ -301,7 +297,7 @@ class Remote:
             self._close_reason = error.reason if isinstance(error, ClosedByPeerError) else failure
         return self._close_reason
 
-    def wait_for(self, reply: Reply, deadline: TimeBudget) -> Any:
+    def wait_for(self, reply: ResultSlot, deadline: TimeBudget) -> Any:
         """Receive messages until *reply* has arrived, and return its value. Raises as `Pending.wait` does."""
         if not deadline.wait(lambda seconds: self.read_until(reply, seconds)):
             raise UnresponsiveError(deadline.seconds)
@@ -309,7 +305,7 @@ class Remote:
             raise reply.value
         return reply.value
 
-    def read_until(self, reply: Reply, seconds: float) -> bool:
+    def read_until(self, reply: ResultSlot, seconds: float) -> bool:
         """Receive messages until *reply* has arrived, or nothing has for *seconds*. Return whether it has arrived."""
         self.waiting = True
         try:

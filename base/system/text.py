@@ -1,4 +1,4 @@
-"""Text handling: read files however they were saved, find comments, and make arbitrary bytes safe to display.
+"""Reading text files however they were saved, and finding the words and comments of a line.
 
 Every tool splits a script into lines with `LineSplitter`, which guesses nothing. A byte-order mark (BOM) declares
 UTF-16 or UTF-32, and anything else is bytes. LF, CRLF and CR each end a line. The *clean form* of a text is these
@@ -15,7 +15,7 @@ import io
 import os
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import BinaryIO, cast
 
 # -- decoding ----------------------------------------------------------------------------------------------
@@ -255,54 +255,3 @@ def _skip_whitespace(line: bytes, position: int) -> int:
     while match := _WHITESPACE.match(line, position):
         position = match.end()
     return position
-
-
-# -- display -----------------------------------------------------------------------------------------------
-
-_UNSAFE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
-
-PASTE_ON, PASTE_OFF = "\x1b[?2004h", "\x1b[?2004l"
-"""These switch a terminal's bracketed paste, which the master's prompt needs and pdb doesn't understand."""
-
-SHOWN_BYTES = 200
-"""How much of a key or value `shown` displays by default."""
-
-
-def visible(text: str) -> str:
-    """Escape the characters that control a terminal or are invalid in XML, as in \\x1b. Keep tabs and newlines."""
-    return _UNSAFE.sub(lambda match: match[0].encode("unicode_escape").decode(), text)
-
-
-def printable(text: str | bytes, limit: int = 60, ellipsis: str = "...") -> str:
-    """Escape and shorten arbitrary input for a one-line message.
-
-    Invalid UTF-8 and unprintable characters become backslash escapes. The result has at most *limit* characters,
-    including the *ellipsis*.
-    """
-    if isinstance(text, bytes):
-        text = text[: 4 * (limit + 1)].decode("utf-8", "backslashreplace")  # a character has at most four bytes
-    text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text[: limit + 1])
-    return text if len(text) <= limit else text[: limit - len(ellipsis)] + ellipsis
-
-
-def shown(data: bytes, limit: int = SHOWN_BYTES, multiline: bool = False) -> str:
-    """Format a key or value for display: its first *limit* bytes, followed by its size if it is longer.
-
-    Unlike `printable`, this keeps tabs, joiners and Unicode spaces, so that users see their data as they wrote it.
-    Newlines are escaped unless *multiline* is true.
-    """
-    text = visible(data[:limit].decode("utf-8", "backslashreplace"))
-    if not multiline:
-        text = text.replace("\n", "\\n")
-    return text if len(data) <= limit else f"{text}… ({len(data)} bytes)"
-
-
-def listed(names: Iterable[str]) -> str:
-    """Join names as in "a, b and c"."""
-    names = list(names)
-    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
-
-
-def capital(text: str) -> str:
-    """Capitalize the first letter and leave the rest unchanged."""
-    return text[:1].upper() + text[1:]

@@ -13,7 +13,8 @@ from typing import Any, NamedTuple, assert_never
 
 from base.formats.causes import read_cause
 from base.formats.commands import CommandName
-from base.system.text import from_text, printable
+from base.system.display import printable
+from base.system.text import from_text
 from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
 from checking.history.reasons import verify_key

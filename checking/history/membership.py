@@ -6,7 +6,7 @@ from typing import assert_never
 
 from base.formats.causes import Cause, CauseKind
 from base.formats.commands import CommandName
-from base.system.text import printable
+from base.system.display import printable
 from checking.history.timeline import TICKS_PER_LINE, Timeline
 
 

@@ -10,7 +10,8 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
-from base.system.text import NotTextError, lines_of, printable
+from base.system.display import printable
+from base.system.text import NotTextError, lines_of
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
 from checking.history.membership import InvalidHistoryError
 from checking.history.schema import find_defect, unknown_command

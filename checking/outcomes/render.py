@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from base.formats.omissions import more
-from base.system.text import clean, printable, to_text
+from base.system.display import printable
+from base.system.text import clean, to_text
 from checking.outcomes.analysis import Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import GAP, Plan

@@ -6,16 +6,16 @@ never change a server, and never use the store's own logic to compute what they 
 
 from __future__ import annotations
 
+from base.formats.commands import Command
 from base.formats.delta import unpack_delta
 from base.formats.messages import (
-    Command,
+    NoUsableServer,
     NoValue,
     OperationOutcome,
     Refusal,
+    StaleAnswers,
     Stored,
     UncertainPut,
-    Unsatisfied,
-    Unusable,
     Value,
     Write,
 )
@@ -114,13 +114,13 @@ class Invariants:
                 return NoValue(server)
             if write is not None and write.timestamp >= seen:
                 return Value(write.value, server, write.timestamp)
-        return Unsatisfied() if current else Unusable()
+        return StaleAnswers() if current else NoUsableServer()
 
     def check_get(
         self, client: SimulatedClient, key: bytes, outcome: OperationOutcome, expected: OperationOutcome
     ) -> None:
         """Check the outcome of a get, and the session guarantees."""
-        if type(outcome) is not type(expected) or (outcome != expected and not isinstance(expected, Unsatisfied)):
+        if type(outcome) is not type(expected) or (outcome != expected and not isinstance(expected, StaleAnswers)):
             raise InvariantError(f"get {client.id} {key!r}: {outcome}, not {expected}")
         if isinstance(outcome, Value):
             self._check_read(client, key, outcome.value)
@@ -141,7 +141,7 @@ class Invariants:
         """Check that a put had a reason to fail. *asked* are the client's servers that ran when it was issued."""
         survivors = [server for server in asked if server.running]
         if not asked:
-            expected: type[OperationOutcome] = Unusable
+            expected: type[OperationOutcome] = NoUsableServer
         elif survivors and not survivors[0].full:
             expected = Stored
         else:  # a server that crashed during the put may have logged it

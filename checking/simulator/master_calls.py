@@ -10,7 +10,9 @@ from contextlib import suppress
 from typing import NamedTuple
 
 import router
-from base.formats.messages import Command, Write
+from base.formats.commands import Command
+from base.formats.messages import Write
+from base.formats.store_folder import cut_batch
 from base.formats.wal import StorageError
 from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
@@ -18,7 +20,6 @@ from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServe
 from checking.simulator.world import World
 from node.protocol.batch import MemberAnswer, ServerBatch, SubBatch
 from node.protocol.peer import ExchangesPausedError, IdlePassError
-from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
 """Client faults in a batch, selected by the second argument of the `late` step.

@@ -14,13 +14,14 @@ from typing import Any, NamedTuple
 
 from base.formats.delta import unpack_delta
 from base.formats.messages import Operation, Write
+from base.formats.store_folder import list_files
 from base.formats.wal import HEADER, Progress, StorageError
 from checking.simulator.causality import CausalHistory
 from checking.simulator.ghost_state import GhostState
 from model import Model
 from node.protocol.peer import Peer
 from node.protocol.session import Session
-from storage import Storage, list_files
+from storage import Storage
 
 # -- the background thread ----------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 
 import router
+from base.formats.store_folder import folder_of
 from base.formats.wal import StorageError
 from checking.simulator.backups import Backup
 from checking.simulator.causality import CausalHistory
@@ -28,7 +29,7 @@ from control.data_directory import DataDirectory
 from control.hybrid_clock import HybridClock
 from node.protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, GossipRequest, Peer, WireAnswer
 from node.protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
-from storage import Storage, folder_of
+from storage import Storage
 from vector_clock import Replica, Version
 
 SERVERS = 4

@@ -17,7 +17,8 @@ from base.formats.commands import Command as Command
 from base.formats.limits import MAX_KEY as MAX_KEY
 from base.formats.limits import MAX_LINE as MAX_LINE
 from base.formats.limits import MAX_VALUE as MAX_VALUE
-from base.system.text import WHITESPACE_PATTERN, from_text, may_have_invisible, printable, read_word, to_text
+from base.system.display import printable
+from base.system.text import WHITESPACE_PATTERN, from_text, may_have_invisible, read_word, to_text
 from node.protocol.shaping import Shape
 
 MAX_JSON_LINE = 6 * MAX_LINE

@@ -26,6 +26,7 @@ from setproctitle import setproctitle
 
 from base.diagnostics import debugging, module_output, tagged_output, tracing
 from base.formats.limits import END_TIMEOUT_SECONDS
+from base.formats.store_folder import cut_batch, folder_of, holds_store, largest_timestamp
 from base.formats.wal import StorageError
 from base.processes.forking import inherit
 from base.processes.run_directory import RunDirectory, check_length
@@ -37,7 +38,6 @@ from base.system.deadline import Deadline
 from base.system.descriptors import raise_descriptor_limit
 from base.system.files import IN_USE_REMEDY, Lock, make_folder
 from control.remote import fingerprint
-from storage import cut_batch, folder_of, holds_store, largest_timestamp
 
 PARENT_SENTINEL = 0
 """The descriptor that closes when the parent is gone."""

@@ -25,7 +25,7 @@ from typing import Any
 from distributed import Client, Future, __version__
 from distributed.security import Security
 
-from base.rpc.connection import describe_error
+from base.rpc.errors import describe_error
 from base.system.deadline import Deadline
 from control.hosts import EngineError
 from control.remote import bootstrap

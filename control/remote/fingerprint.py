@@ -15,8 +15,8 @@ import secrets
 from contextlib import suppress
 from pathlib import Path
 
+from base.formats.store_folder import folder_of, holds_store
 from base.system.files import open_file
-from storage import folder_of, holds_store
 
 
 def renew(directory: Path, server_id: int) -> str:

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from base.formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
+from base.formats.store_folder import folder_of
 from base.formats.wal import StorageError
 from base.processes.spawner import exit_signal, start
 from base.rpc import tls, transport
 from base.system.deadline import Deadline
 from control.remote.backend import Backend, HostInfo
 from control.remote.bootstrap import EXIT_SECONDS
-from storage import folder_of
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)
 """The socket errors that mean that a machine isn't responding."""

@@ -10,7 +10,8 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from base.system.text import NotTextError, clean, shown
+from base.system.display import shown
+from base.system.text import NotTextError, clean
 
 T = TypeVar("T")
 

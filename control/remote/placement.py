@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from base.formats.limits import EXIT_TIMEOUT_SECONDS
+from base.formats.store_folder import folder_of, holds_store
 from base.processes.run_directory import RunDirectory
 from base.processes.spawner import ForkServer
 from control.data_directory import DataDirectory
@@ -20,7 +21,6 @@ from control.remote.host import RemoteHost
 from control.remote.host_list import PlacementRules, natural_key
 from control.remote.pool import HostPool
 from control.settings import Engine, Settings
-from storage import folder_of, holds_store
 
 
 class Placement:

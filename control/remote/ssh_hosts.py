@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from base.system.deadline import Deadline
-from base.system.text import printable
+from base.system.display import printable
 from control.hosts import EngineError
 from control.remote import bootstrap
 from control.remote.backend import HostInfo

@@ -17,13 +17,13 @@ from collections.abc import Callable, Iterable, Mapping
 from base.formats.messages import (
     GetAnswer,
     Missing,
+    NoUsableServer,
     OperationOutcome,
     Refusal,
     Reply,
+    StaleAnswers,
     Stored,
     UncertainPut,
-    Unsatisfied,
-    Unusable,
     outcome_of,
 )
 from vector_clock import NodeClock, Version, is_older
@@ -85,7 +85,7 @@ class Session:
             except ServerLostError as loss:
                 self.mark(server, False)
                 may_have_executed = may_have_executed or loss.may_have_executed
-        return UncertainPut(timestamp) if may_have_executed else Unusable()
+        return UncertainPut(timestamp) if may_have_executed else NoUsableServer()
 
     def get(self, key: bytes, timestamp: int, send: SendGet) -> OperationOutcome:
         """Read from the first server whose answer is not older than what the session has seen.
@@ -104,7 +104,7 @@ class Session:
                 return Refusal(f"server {server}: {refusal}")
             except ServerLostError:
                 self.mark(server, False)
-        return Unsatisfied() if unsatisfied else Unusable()
+        return StaleAnswers() if unsatisfied else NoUsableServer()
 
     # -- session guarantees --------------------------------------------------------------------------------
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
-from base.system.text import listed
+from base.system.display import listed
 from router import Graph, centre, find_partitions, spanning_tree
 
 MAX_PARALLEL_PULLS = 32

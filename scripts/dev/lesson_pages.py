@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.diagnostics.tracing import read_run
-from base.system.text import capital, listed
+from base.system.display import capital, listed
 from checking.history.verdict import check_with_excerpt, format_verdict
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of

@@ -50,7 +50,7 @@ MUTANTS = [
     ),
     Mutant(
         "cutting a batch leaves it in the log",
-        "storage.py",
+        "base/formats/store_folder.py",
         "os.truncate(last.path, offset)",
         "pass",
         violates("which nobody has written"),

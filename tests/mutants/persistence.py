@@ -19,7 +19,7 @@ MUTANTS = [
     ),
     Mutant(
         "records after the last timestamp record are ignored",
-        "storage.py",
+        "base/formats/store_folder.py",
         "max([timestamp, *map(largest_timestamp_in, scan.deltas(index))])",
         "timestamp",
         violates("but an earlier one stored"),
@@ -90,7 +90,7 @@ MUTANTS = [
     ),
     Mutant(
         "the last puts are not synced",
-        "storage.py",
+        "base/formats/store_folder.py",
         "may delete the older ones\n            sync_path(path)",
         "may delete the older ones\n            pass",
         fails(
@@ -130,7 +130,7 @@ MUTANTS = [
     ),
     Mutant(
         "a stray file counts as a generation",
-        "storage.py",
+        "base/formats/store_folder.py",
         ".generation == number:",
         ".generation is not None:",
         fails(

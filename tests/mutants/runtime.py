@@ -93,7 +93,7 @@ MUTANTS = [
     ),
     Mutant(
         "a server stops accepting when it runs out of descriptors",
-        "base/rpc/connection.py",
+        "base/rpc/listener.py",
         "_RETRY_ACCEPT = (errno.ECONNABORTED, errno.EMFILE, errno.ENFILE,",
         "_RETRY_ACCEPT = (errno.ECONNABORTED,",
         fails(

@@ -21,7 +21,8 @@ from support.lone_server import MIB, Host, connect, hosted, used
 
 from base.diagnostics import tracing
 from base.rpc import transport
-from base.rpc.connection import Channel, Connection
+from base.rpc.connection import Connection
+from base.rpc.stream import Channel
 from node.exchanges import Exchanges
 from node.protocol.peer import Peer, WireAnswer
 from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until

@@ -14,9 +14,10 @@ from support.power_loss import PowerLossDisk
 
 from base.formats.delta import pack_delta
 from base.formats.messages import Operation
+from base.formats.store_folder import cut_batch
 from base.formats.wal import StorageError
 from model import Model
-from storage import Storage, cut_batch
+from storage import Storage
 from vector_clock import Replica
 
 BATCH = 7

@@ -12,9 +12,10 @@ from support.incarnations import TIME, Folders, Incarnation, data_file, flip, ra
 from support.models import UnloggedModel
 
 import storage
+from base.formats import store_folder
+from base.formats.store_folder import largest_timestamp
 from checking.simulator.nodes import Background
 from scripts.dev.driver import ROOT
-from storage import largest_timestamp
 from vector_clock import Replica
 
 FAR = 1 << 50
@@ -48,7 +49,8 @@ def bytes_read(stores: Path, monkeypatch: pytest.MonkeyPatch) -> int:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_matches_the_model(eager: None, monkeypatch: pytest.MonkeyPatch, folders: Folders, seed: int) -> None:
-    monkeypatch.setattr(storage, "TIMESTAMP_BYTES", 150)
+    for module in (storage, store_folder):
+        monkeypatch.setattr(module, "TIMESTAMP_BYTES", 150)
     rng, folder, background = Random(seed), folders.new(), Background()
     replica = Incarnation(folder, persistent=True, executor=background)
     for step in range(2, 150):

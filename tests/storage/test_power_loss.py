@@ -18,10 +18,10 @@ from support.power_loss import PowerLossDisk
 
 from base.formats.delta import unpack_delta
 from base.formats.messages import Write
+from base.formats.store_folder import TIMESTAMP_BYTES, cut_batch, sync_logs
 from base.formats.wal import RecordKind, Scan, StorageError
 from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
-from storage import TIMESTAMP_BYTES, cut_batch, sync_logs
 from vector_clock import Replica
 
 State = tuple[list[Write], object]

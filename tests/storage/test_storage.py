@@ -21,11 +21,12 @@ import model as model_module
 import storage
 from base.formats import wal
 from base.formats.delta import unpack_delta
+from base.formats.store_folder import cut_batch
 from base.formats.wal import StorageError
 from checking.simulator.nodes import Background
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from server import Server, ServerOptions
-from storage import Storage, cut_batch
+from storage import Storage
 from vector_clock import Replica
 
 # -- restarts ----------------------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 SCRIPT = b"""\
 joinServer 0

@@ -246,7 +246,7 @@ from pathlib import Path
 from control.data_directory import DataDirectory
 from storage import Storage
 from base.formats.wal import StorageError
-from storage import cut_batch
+from base.formats.store_folder import cut_batch
 
 folder = Path(sys.argv[2])
 try:

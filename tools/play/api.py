@@ -6,7 +6,8 @@ from contextlib import suppress
 from typing import Any
 
 from base.formats.commands import UnsupportedCommandError, is_command_name
-from base.system.text import NotTextError, clean, is_blank_or_comment, printable
+from base.system.display import printable
+from base.system.text import NotTextError, clean, is_blank_or_comment
 from control.language import grammar
 from control.language.advice import suggest_fix
 from tools.play import goals, lessons

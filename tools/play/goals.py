@@ -20,7 +20,7 @@ from functools import lru_cache, partial
 from itertools import chain, combinations, takewhile
 from typing import NamedTuple
 
-from base.system.text import listed, printable
+from base.system.display import listed, printable
 from checking.outcomes.analysis import Outcomes, outcomes
 from tools.play.attempt import Attempt, State, Step
 from tools.play.lessons import Exercise

@@ -16,7 +16,8 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
-from base.system.text import capital, is_blank_or_comment, stripped
+from base.system.display import capital
+from base.system.text import is_blank_or_comment, stripped
 from control.language import grammar
 from control.language.examples import DIRECTION, EXAMPLES, example_names
 

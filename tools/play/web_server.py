@@ -30,7 +30,8 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from base.formats.commands import UnsupportedCommandError
-from base.system.text import NotTextError, capital
+from base.system.display import capital
+from base.system.text import NotTextError
 from daadkvs import DaadkvsError
 from tools.play.api import InputError, PlayApi
 from tools.play.live_cluster import Json

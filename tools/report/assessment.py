@@ -11,7 +11,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args
 
-from base.system.text import clean, is_blank_or_comment, lines_of, read_file, shown, stripped
+from base.system.display import shown
+from base.system.text import clean, is_blank_or_comment, lines_of, read_file, stripped
 from control.language import grammar
 from control.language.examples import DIRECTION
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine

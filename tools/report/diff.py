@@ -13,7 +13,7 @@ from itertools import zip_longest
 from typing import Any
 
 from base.formats.omissions import excerpts, first_difference
-from base.system.text import SHOWN_BYTES, shown
+from base.system.display import SHOWN_BYTES, shown
 from control.explain import format_key, format_value
 from tools.report.timeline import RunTimeline, ScriptLine, StoreChange
 

@@ -12,7 +12,7 @@ from typing import assert_never
 
 from base.formats.causes import Cause
 from base.formats.commands import Command
-from base.system.text import capital
+from base.system.display import capital
 from control.explain import DataLoss, Dependency, GetFacts, HeldWrite, Outage, explain, in_line
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
 

@@ -13,7 +13,7 @@ from functools import cache
 
 from base.formats.messages import Write, shown_once
 from base.formats.omissions import abridged
-from base.system.text import listed
+from base.system.display import listed
 from model import merge
 from tools.report.timeline import Conflict, RunTimeline
 from vector_clock import CausalOrder, rank

@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING
 from base import environment
 from base.diagnostics import tracing
 from base.rpc import transport
-from base.system.text import from_text, is_blank_or_comment, printable, read_word, stripped, to_text, trim
+from base.system.display import printable
+from base.system.text import from_text, is_blank_or_comment, read_word, stripped, to_text, trim
 from control.console.interactive.completion import (
     FILE_COMMANDS,
     QUOTED_KEY_HINT,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from base.system.text import listed
+from base.system.display import listed
 from control.console.output.status import wrapped
 from control.language import grammar
 

@@ -11,16 +11,16 @@ import json
 import time
 from typing import Any, assert_never
 
+from base.formats.commands import Command
 from base.formats.messages import (
-    Command,
     CommandOutcome,
     Done,
     Missing,
     NoValue,
     PrintedStore,
+    StaleAnswers,
     Store,
     Stored,
-    Unsatisfied,
     Value,
 )
 from base.system.text import to_text
@@ -76,7 +76,7 @@ class JsonOutput(TrackedOutput):
                 fields |= {"value": to_text(value), "server": server, "timestamp": timestamp}
             case NoValue(server):
                 fields |= {"answer": Missing.KEY.value, "server": server}
-            case Unsatisfied():
+            case StaleAnswers():
                 fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command, step.where)}
             case Store(server, entries):
                 fields |= {

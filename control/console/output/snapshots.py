@@ -19,8 +19,9 @@ from itertools import groupby
 from typing import Any
 
 from base.diagnostics import tracing
+from base.formats.commands import Command
 from base.formats.delta import unpack_delta
-from base.formats.messages import EMPTY_CONTEXT, BriefWrite, Command, CommandOutcome, Stored, shown_once, unpack_context
+from base.formats.messages import EMPTY_CONTEXT, BriefWrite, CommandOutcome, Stored, shown_once, unpack_context
 from control.cluster import Cluster
 from control.console.output.versions import clock_to_json, version_to_json
 from control.membership import Overview

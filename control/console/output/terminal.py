@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from base.diagnostics import debugging
+from base.system.display import PASTE_OFF, PASTE_ON
 from base.system.foreground import is_in_foreground
-from base.system.text import PASTE_OFF, PASTE_ON
 
 ERASE_LINE = "\r\x1b[K"
 

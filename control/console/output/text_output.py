@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from base.diagnostics import tracing
-from base.formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Value
+from base.formats.commands import Command
+from base.formats.messages import CommandOutcome, NoValue, StaleAnswers, Value
 from base.formats.output import printed
 from base.rpc import transport
-from base.system.text import is_blank_or_comment, stripped, visible
+from base.system.display import visible
+from base.system.text import is_blank_or_comment, stripped
 from control.cluster import Cluster
 from control.console.output import terminal
 from control.console.output.streams import say, write_all
@@ -182,7 +184,7 @@ class PromptOutput(TrackedOutput):
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
             self._unexplained = step.where, command, self.tracker.why_answered(command, outcome, step.where), outcome
-        elif isinstance(outcome, Unsatisfied):
+        elif isinstance(outcome, StaleAnswers):
             self._unexplained = step.where, command, [], None
         super().answer(step, command, outcome)
 

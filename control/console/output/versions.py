@@ -8,7 +8,8 @@ from typing import Any
 
 from base.formats.limits import MAX_VALUE
 from base.formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
-from base.system.text import SHOWN_BYTES, to_text
+from base.system.display import SHOWN_BYTES
+from base.system.text import to_text
 from control.cluster import Cluster
 from control.explain import format_key, format_value
 from vector_clock import Replica, VectorClock, Version, clock_of

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Literal, assert_never
 
 from base.diagnostics import debugging, tracing
 from base.formats.causes import OTHER, Cause
-from base.formats.messages import Command, CommandOutcome
+from base.formats.commands import Command
+from base.formats.messages import CommandOutcome
 from base.rpc import transport
 from control import trace_events
 from control.cluster import Cluster

@@ -10,15 +10,15 @@ import pytest
 from base.formats.limits import MAX_KEY, MAX_VALUE
 from base.formats.messages import (
     Columns,
+    NoUsableServer,
     NoValue,
     Operation,
     OperationOutcome,
     Refusal,
     Reply,
+    StaleAnswers,
     Stored,
     UncertainPut,
-    Unsatisfied,
-    Unusable,
     Value,
     Write,
     outcome_from_wire,
@@ -36,10 +36,10 @@ OF_GETS: list[tuple[OperationOutcome, list[object]]] = [
     (NoValue(3), ["ERR_KEY", 3]),
 ]
 OF_BOTH: list[tuple[OperationOutcome, list[object]]] = [
-    (Unsatisfied(), ["ERR_DEP"]),
-    (Unsatisfied(3), ["ERR_DEP", 3]),
+    (StaleAnswers(), ["ERR_DEP"]),
+    (StaleAnswers(3), ["ERR_DEP", 3]),
     (Refusal("server 3: full"), ["refused", "server 3: full"]),
-    (Unusable(), ["unusable"]),
+    (NoUsableServer(), ["unusable"]),
 ]
 
 

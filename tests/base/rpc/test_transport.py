@@ -13,7 +13,8 @@ from rpyc.core import brine, consts
 from support.lone_server import served
 
 from base.rpc import transport
-from base.rpc.connection import SERVICE_ID, Channel, close_reason_frame
+from base.rpc.connection import SERVICE_ID, close_reason_frame
+from base.rpc.stream import Channel
 from scripts.dev.driver import LIMIT_SECONDS
 from vector_clock import Replica
 

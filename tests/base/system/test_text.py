@@ -1,11 +1,10 @@
-"""Decoding, size-bounded reading and escaping of text."""
+"""Decoding and size-bounded reading of text."""
 
 from __future__ import annotations
 
 import io
 import os
 from itertools import pairwise
-from xml.etree import ElementTree
 
 import pytest
 from hypothesis import given
@@ -46,32 +45,9 @@ def test_non_text_formats(begin: bytes, named: str) -> None:
         text.clean(begin + bytes(100))
 
 
-@pytest.mark.long
-@given(st.text())
-def test_visible_is_valid_xml(value: str) -> None:
-    shown = text.visible(value).replace("&", "&amp;").replace("<", "&lt;")
-    ElementTree.fromstring(f"<t>{shown}</t>")
-
-
-def test_visible_escapes_controls() -> None:
-    assert text.visible("a\x1b[31m\x07\x9b\tZoë\n") == "a\\x1b[31m\\x07\\x9b\tZoë\n"
-
-
 def test_invisible_characters() -> None:
     assert text.first_invisible("colour\xa0".encode()) == "U+00A0 (no-break space)"
     assert text.first_invisible(b"a \tb\xff") == text.first_invisible("Zoë 👩\u200d🚀".encode()) == ""
-
-
-def test_printable() -> None:
-    assert text.printable(b"a\n\xff\xc2\xa0\xc3\xa9") == "a\\n\\xff\\xa0é"
-    assert text.printable("🚀".encode() * 6, 5) == "🚀🚀..."
-    assert text.printable("abcdef", 5, "…") == "abcd…"
-    assert text.printable("abcde", 5) == "abcde"
-
-
-def test_shown() -> None:
-    assert text.shown(b"a\nbc", 3) == "a\\nb… (4 bytes)"
-    assert text.shown(b"a\nb", multiline=True) == "a\nb"
 
 
 def test_file_limit() -> None:

@@ -8,9 +8,8 @@ import pytest
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from base.formats.commands import COMMAND_NAMES
+from base.formats.commands import COMMAND_NAMES, Command
 from base.formats.limits import MAX_KEY, MAX_VALUE
-from base.formats.messages import Command
 from base.system.text import first_invisible, is_blank_or_comment
 from control.language import grammar
 from control.language.grammar import COMMANDS, CommandError, parse

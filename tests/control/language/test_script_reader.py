@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from base.formats.messages import Command
+from base.formats.commands import Command
 from control.language import grammar, line_reader, script_reader
 
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from support.versions import version_of
 
-from base.formats.messages import NoValue, Operation, Reply, Stored, Unsatisfied, Value
+from base.formats.messages import NoValue, Operation, Reply, StaleAnswers, Stored, Value
 from checking.simulator.cluster import MemoryLog
 from model import Decision
 from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch, reply_bytes
@@ -115,7 +115,7 @@ def serial_outcomes(commands: Commands, ahead: Collection[tuple[int, bytes]]) ->
             outcomes.append(Stored(server, timestamp))
         else:
             outcomes.append(
-                stored.get((server, key), Unsatisfied(server) if (client, key) in ahead else NoValue(server))
+                stored.get((server, key), StaleAnswers(server) if (client, key) in ahead else NoValue(server))
             )
     return outcomes
 
@@ -124,7 +124,7 @@ def line_of(key: bytes, outcome: object) -> bytes:
     """Return the line that a get with this outcome prints."""
     if isinstance(outcome, Value):
         return key + b":" + outcome.value + b"\n"
-    assert isinstance(outcome, NoValue | Unsatisfied)
+    assert isinstance(outcome, NoValue | StaleAnswers)
     return key + (b":ERR_KEY\n" if isinstance(outcome, NoValue) else b":ERR_DEP\n")
 
 
@@ -137,7 +137,9 @@ def test_commits_like_serial_execution_unless_a_get_misses(
 ) -> None:
     calls, batch = LocalCalls(ahead), batch_of(commands, can_miss)
     before, expected = calls.state(), serial_outcomes(commands, ahead)
-    misses = [at for at, outcome in enumerate(expected) if type(outcome) is Unsatisfied and commands[at][0] in can_miss]
+    misses = [
+        at for at, outcome in enumerate(expected) if type(outcome) is StaleAnswers and commands[at][0] in can_miss
+    ]
     result = run(batch, calls)
     if misses:
         assert result == Discarded("failover", misses)

@@ -13,12 +13,12 @@ from base.formats.delta import unpack_delta
 from base.formats.messages import (
     GetAnswer,
     Missing,
+    NoUsableServer,
     NoValue,
     Operation,
     Refusal,
     Reply,
     UncertainPut,
-    Unusable,
     Value,
 )
 from model import Model, Pull
@@ -368,7 +368,7 @@ def test_put_cut_short_is_uncertain() -> None:
         raise ServerLostError(may_have_executed=server == 0)  # the other one was dead before
 
     assert session().put(b"k", b"v", 7, ask_and_lose) == UncertainPut(7)
-    assert session().get(b"k", 7, ask_and_lose) == Unusable()
+    assert session().get(b"k", 7, ask_and_lose) == NoUsableServer()
     alone = session()
     alone.disconnect(0)
     assert alone.put(b"k", b"v", 7, ask) == Refusal("server 1: the disk is full")

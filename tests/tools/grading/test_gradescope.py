@@ -35,7 +35,7 @@ from tools.grading.gradescope.pack import pack
 from tools.grading.intake.interpreters import base_python
 from tools.grading.judging.settings import GENERATED_TAG, SubmissionSettings
 from tools.grading.judging.suite import read_suite
-from tools.grading.running.sandbox import Limits
+from tools.grading.running.program import Limits
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from pathlib import Path
 
-from base.system.text import printable
+from base.system.display import printable
 from control.output_paths import OutputError, check_outputs
 from tools import own_outputs
 from tools.grading.bug_search.search import STDIN_HINT, Finding

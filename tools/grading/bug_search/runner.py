@@ -6,14 +6,14 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
 from tools.grading.results.scoring import input_of
 from tools.grading.running.grader_failures import GraderError, failure_of_run
-from tools.grading.running.sandbox import Limits, RunResult
+from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
 
 _TIMEOUT_FACTOR = 3

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink

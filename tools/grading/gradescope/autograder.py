@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
-from base.system.text import listed, printable
+from base.system.display import listed, printable
 from tools.grading.gradescope.schedule import Progress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
@@ -29,7 +29,7 @@ from tools.grading.results.attention import concerns
 from tools.grading.results.reporters import failure_details, summary
 from tools.grading.results.scoring import CaseResult, Grader
 from tools.grading.running.grader_failures import GraderError, diagnose
-from tools.grading.running.sandbox import Limits
+from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
 PREPARED = "prepared.json"

@@ -18,12 +18,13 @@ from typing import Any
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.running.sandbox import Limits
+from tools.grading.running.program import Limits
 from tools.grading.running.workers import ROOT
 
 _MODULES = (
     "tools/grading/**/*.py",
     "base/formats/commands.py",
+    "base/system/display.py",
     "base/system/text.py",
     "base/formats/limits.py",
     "base/system/deadline.py",

@@ -16,7 +16,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, stem
 from tools.grading.intake.locator import PROGRAMS
 from tools.grading.intake.platforms import Account, Upload, parse_upload

@@ -20,7 +20,7 @@ from glob import glob
 from pathlib import Path
 from typing import NamedTuple
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running.folders import student_entries, visible_entries

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.running import folders
 
 

@@ -23,7 +23,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, TypeVar
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.archives import stem
 from tools.grading.intake.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_names
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise

@@ -16,7 +16,7 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,
@@ -34,7 +34,7 @@ from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
-from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import ROOT, Job, Workers
 
 T = TypeVar("T")

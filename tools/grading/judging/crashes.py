@@ -20,8 +20,8 @@ from __future__ import annotations
 import re
 import signal
 
-from base.system.text import printable
-from tools.grading.running.sandbox import RunResult
+from base.system.display import printable
+from tools.grading.running.program import RunResult
 
 _TRACEBACK = "Traceback (most recent call last):"
 

@@ -19,7 +19,7 @@ from enum import Enum
 from typing import NamedTuple, assert_never
 
 from base.formats.commands import Command, CommandName
-from base.system.text import capital, listed, printable
+from base.system.display import capital, listed, printable
 from tools.grading.judging.case import ERRORS
 from tools.grading.judging.spread import Agreement, Spread, union
 from tools.grading.judging.write_order import WriteOrder, bits

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from base.system.text import is_blank_or_comment, printable, stripped
+from base.system.display import printable
+from base.system.text import is_blank_or_comment, stripped
 from tools.grading.judging.settings import SettingError, parse_toml
 
 

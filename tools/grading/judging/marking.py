@@ -9,7 +9,8 @@ from dataclasses import replace
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from base.system.text import printable, to_text
+from base.system.display import printable
+from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
@@ -20,7 +21,7 @@ from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
 from tools.grading.judging.readings import check_output
 from tools.grading.judging.verdict import check_run
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.judging.case import Case, Line
 from tools.grading.judging.output import with_keys
 

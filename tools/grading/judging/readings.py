@@ -28,7 +28,7 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import NamedTuple
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.judging.blame import Violations, assign_blame
 from tools.grading.judging.case import Case
 from tools.grading.judging.divisions import Divisions, Ends

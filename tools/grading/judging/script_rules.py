@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import assert_never
 
 from base.formats.commands import Command
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.judging.network import ScriptNetwork
 
 SERVER_IDS = range(5)

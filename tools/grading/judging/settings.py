@@ -14,7 +14,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
-from base.system.text import first_invisible, printable
+from base.system.display import printable
+from base.system.text import first_invisible
 
 VISIBILITIES = ("visible", "hidden", "after_due_date", "after_published")
 """The names are Gradescope's."""

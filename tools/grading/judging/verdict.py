@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from base.system.text import printable
+from base.system.display import printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.readings import OutputVerdict, check_output
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 
 class RunVerdict(NamedTuple):

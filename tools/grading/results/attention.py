@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import NOTHING, Mark
 from tools.grading.judging.patterns import as_setting

@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from base.system.text import printable
+from base.system.display import printable
 from control.output_paths import OutputError
 from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.submissions import Submission

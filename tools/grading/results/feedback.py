@@ -17,7 +17,7 @@ from base.system.text import from_text
 from tools.grading.judging.case import ERRORS, Case
 from tools.grading.judging.marking import MAX_KEPT_ANSWERS, NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
-from tools.grading.results.reporters import hidden_subtotal, printable, repeated_errors, summary
+from tools.grading.results.reporters import hidden_subtotal, one_line, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.svg import draw
@@ -168,7 +168,7 @@ def _hidden_difference(difference: Difference) -> tuple[str, str] | None:
     got, correct = next(
         ((a, b) for a, b in zip(difference.got.split("\n"), expected, strict=False) if a != b), ("", "")
     )
-    is_hidden = got != correct and printable(got, limit=_MAX_LINE_LENGTH) == printable(correct, limit=_MAX_LINE_LENGTH)
+    is_hidden = got != correct and one_line(got, limit=_MAX_LINE_LENGTH) == one_line(correct, limit=_MAX_LINE_LENGTH)
     return excerpts(from_text(got), from_text(correct)) if is_hidden else None
 
 
@@ -188,7 +188,7 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
         done = timeline.operations[operation]
         got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
         instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
-        labels[line.event if done.event is None else done.event] = f"✗ {printable(got)}{instead}"
+        labels[line.event if done.event is None else done.event] = f"✗ {one_line(got)}{instead}"
     return labels
 
 
@@ -203,7 +203,7 @@ def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimel
             continue
         got = answers.get(done.line, "").removeprefix(f"{done.key}:")
         operations[number] = replace(done, outcome=got if from_text(got) in ERRORS else "value", why=[])
-        events[done.event] = replace(events[done.event], text=f"get {done.key}{got and ' → '}{printable(got)}")
+        events[done.event] = replace(events[done.event], text=f"get {done.key}{got and ' → '}{one_line(got)}")
         for asked in done.asked:  # What the student's servers answered is unknown.
             events[asked.event] = replace(events[asked.event], kind="called")
     return replace(timeline, events=events, operations=operations)
@@ -211,7 +211,7 @@ def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimel
 
 def _store_label(command: str, answer: str) -> str:
     entries = ", ".join(answer.split("\n"))
-    return printable(command if answer == NOTHING else f"{command}: {entries}")
+    return one_line(command if answer == NOTHING else f"{command}: {entries}")
 
 
 def _text(text: str, limit: int = _MAX_LINE_LENGTH) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from pathlib import Path
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise, read_roster
 
 _CANVAS_ASSIGNMENT = re.compile(r"(?P<title>.*) \((?P<id>\d+)\)")

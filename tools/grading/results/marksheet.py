@@ -6,7 +6,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from base.system.text import listed
+from base.system.display import listed
 from tools.grading.intake.owners import NO_SUBMISSION, Match, match_students
 from tools.grading.intake.platforms import Platform
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise

@@ -17,13 +17,12 @@ from itertools import count
 from typing import Any
 from xml.etree import ElementTree
 
-import base.system.text
-from base.system.text import listed
+from base.system.display import listed, printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import NOTHING, Difference
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
-printable = partial(base.system.text.printable, limit=500, ellipsis="…")
+one_line = partial(printable, limit=500, ellipsis="…")
 """Escape and shorten one line of a report."""
 
 FORMATS = {
@@ -87,22 +86,22 @@ _MAX_DIFFERENCES = 5
 
 def text(result: SubmissionResult) -> Iterator[str]:
     """Yield the terminal report for one submission."""
-    yield f"{printable(result.title)}: {result.outcome}"
-    yield from (f"  {printable(message)}" for message in (*result.notes, result.problem) if message)
+    yield f"{one_line(result.title)}: {result.outcome}"
+    yield from (f"  {one_line(message)}" for message in (*result.notes, result.problem) if message)
     if not result.cases:
         return
-    width = max(len(printable(item.case.name)) for item in result.cases)
+    width = max(len(one_line(item.case.name)) for item in result.cases)
     repeated = repeated_errors(result.cases)
     for item in result.cases:
-        head = f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}"
+        head = f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}"
         if first := repeated.get(item.number):
-            yield f"{head}  the same error as in {printable(first.case.name)}"
+            yield f"{head}  the same error as in {one_line(first.case.name)}"
             continue
         yield f"{head}  {summary(item)}"
         if not item.passed:
             yield from (f"          {line}".rstrip() for line in failure_details(item))
         else:
-            yield from (f"          {printable(note)}" for note in item.shown.notes)
+            yield from (f"          {one_line(note)}" for note in item.shown.notes)
 
 
 def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
@@ -149,7 +148,7 @@ def failure_details(result: CaseResult) -> Iterator[str]:
     """Yield the lines that describe why a test failed."""
     mark = result.shown
     for note in mark.notes:
-        yield printable(note)
+        yield one_line(note)
     wrong = [item for item in mark.differences if item.got != NOTHING]
     unanswered = [item for item in mark.differences if item.got == NOTHING]
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
@@ -160,7 +159,7 @@ def failure_details(result: CaseResult) -> Iterator[str]:
 
 
 def _describe(difference: Difference) -> Iterator[str]:
-    yield printable(f"line {difference.line}: {difference.text}")
+    yield one_line(f"line {difference.line}: {difference.text}")
     for index, text in enumerate(difference.expected):
         yield from _labelled("or" if index else "expected", text)
     yield from _labelled("got", difference.got_text)
@@ -170,7 +169,7 @@ def _describe(difference: Difference) -> Iterator[str]:
 
 def _labelled(label: str, text: str) -> Iterator[str]:
     for index, line in enumerate(text.split("\n") if text else ()):
-        yield f"    {'' if index else label:10}{printable(line)}"
+        yield f"    {'' if index else label:10}{one_line(line)}"
 
 
 # -- JSON ---------------------------------------------------------------------------------------------------
@@ -259,7 +258,7 @@ _BEFORE_FORMULA = re.compile(r'(^|; *)(?=[ "]*[=+@-])')
 
 def _escape_formula(text: str) -> str:
     """Put an apostrophe before text that a spreadsheet would treat as a formula."""
-    return _BEFORE_FORMULA.sub(r"\1'", printable(text))
+    return _BEFORE_FORMULA.sub(r"\1'", one_line(text))
 
 
 _DATE_OR_NUMBER = re.compile(
@@ -283,13 +282,13 @@ def junit(results: Sequence[SubmissionResult], stamp: str = "") -> str:
     from junitparser import Error, Failure, Properties, Property, TestCase, TestSuite
 
     def failed(case: TestCase, message: str, details: str, has_mark: bool = True) -> TestCase:
-        failure = (Failure if has_mark else Error)(printable(message))
+        failure = (Failure if has_mark else Error)(one_line(message))
         failure.text = details
         case.result = [failure]
         return case
 
     def tested(submission: str, result: CaseResult) -> TestCase:
-        case = TestCase(printable(result.case.name), printable(submission), result.seconds)
+        case = TestCase(one_line(result.case.name), one_line(submission), result.seconds)
         properties = Properties()  # type: ignore[no-untyped-call]
         properties.add_property(Property("score", f"{result.score:g}/{result.case.settings.points:g}"))
         case.append(properties)  # type: ignore[no-untyped-call]
@@ -297,10 +296,10 @@ def junit(results: Sequence[SubmissionResult], stamp: str = "") -> str:
 
     suites = []
     for title, result in with_titles(results):
-        suite = TestSuite(printable(title))
+        suite = TestSuite(one_line(title))
         suite.add_property(LABEL, label(title, result, stamp))
         if result.problem:
-            suite.add_testcase(failed(TestCase("submission", printable(title)), result.problem, "", result.has_mark))
+            suite.add_testcase(failed(TestCase("submission", one_line(title)), result.problem, "", result.has_mark))
         for item in result.cases:
             suite.add_testcase(tested(title, item))
         suites.append(ElementTree.fromstring(suite.tostring()))  # type: ignore[no-untyped-call]
@@ -358,7 +357,7 @@ def _diagnosis(result: CaseResult) -> Iterator[str]:
 
 
 def _escape_tap(text: str) -> str:
-    return printable(text).replace("\\", "\\\\").replace("#", "\\#")
+    return one_line(text).replace("\\", "\\\\").replace("#", "\\#")
 
 
 # -- Markdown -----------------------------------------------------------------------------------------------
@@ -418,7 +417,7 @@ def _head(result: SubmissionResult) -> Iterator[str]:
 
 
 def _details(result: CaseResult) -> Iterator[str]:
-    yield f"<details><summary>{html.escape(printable(result.case.name))}</summary>"
+    yield f"<details><summary>{html.escape(one_line(result.case.name))}</summary>"
     yield ""
     yield "<pre>"
     yield from (html.escape(line) for line in failure_details(result))
@@ -429,5 +428,5 @@ def _details(result: CaseResult) -> Iterator[str]:
 
 def _escape_markdown(text: str) -> str:
     """Escape text for Markdown."""
-    escaped = html.escape(printable(text), quote=False)
+    escaped = html.escape(one_line(text), quote=False)
     return "".join(f"\\{c}" if c in "\\`*_|[]#" else c for c in escaped)

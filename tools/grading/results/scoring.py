@@ -11,7 +11,7 @@ from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
-from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Job, Workers
 
 

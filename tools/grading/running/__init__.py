@@ -2,7 +2,9 @@
 
 workers, workspace               the worker processes, and the environment of a job
 core_sharing                     when idle runs make room for others
-sandbox, process_tree            run a program within its limits, and kill what it leaves
+program                          what to run, its limits, and its result
+sandbox, process_tree            watch a run, and kill what it leaves
+launch                           the forks that become the program
 isolation, filesystem            namespaces, and the mounts in them
 view, software                   the files that a run sees
 cmake                            CMake projects in `test` without namespaces

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from tools.grading.running.process_tree import available_memory_share
-from tools.grading.running.sandbox import Activity, RunResult
+from tools.grading.running.program import Activity, RunResult
 from tools.grading.running.workspace import Job
 
 _RUNS_PER_CORE = 8

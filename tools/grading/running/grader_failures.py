@@ -11,7 +11,7 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 _DISK_IS_FULL = "the temporary folder {} is full; free some space, or set TMPDIR to a larger folder"
 

@@ -7,7 +7,7 @@ import re
 import tempfile
 from pathlib import Path
 
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 _LINK = re.compile(rb"(?i)symbolic link|symlink|not a directory|ENOTDIR|NotDirectoryException")
 _LINK_HINT = (

@@ -34,10 +34,10 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from base.system.display import listed
 from base.system.process_table import HAS_PROC
-from base.system.text import listed
 from tools.grading.running.process_tree import open_files
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 _TIME_WAIT_SECONDS = 70 if HAS_PROC else 31
 """An upper bound. Linux takes a little over 60 s, and macOS 30 s."""

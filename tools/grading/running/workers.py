@@ -25,14 +25,14 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from base.system.display import listed
 from base.system.process_table import HAS_PROC
-from base.system.text import listed
 from tools.grading.running import folders
 from tools.grading.running.core_sharing import QuietWatch, Schedule
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage
 from tools.grading.running.isolation import become_subreaper, die_with_parent
 from tools.grading.running.process_tree import kill_descendants
-from tools.grading.running.sandbox import Input, Limits, RunResult, failed_start
+from tools.grading.running.program import Input, Limits, RunResult, failed_start
 from tools.grading.running.scratch import ROOT, scratch_folder
 from tools.grading.running.view import covering_paths
 from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspace

@@ -30,7 +30,8 @@ from base.system.process_table import HAS_PROC
 from tools.grading.running import cmake, folders
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.ports import SharedPorts
-from tools.grading.running.sandbox import Activity, EntryPoint, Input, Limits, Program, RunResult, failed_start, run
+from tools.grading.running.program import Activity, EntryPoint, Input, Limits, Program, RunResult, failed_start
+from tools.grading.running.sandbox import run
 from tools.grading.running.software import caches_in, shebang
 from tools.grading.running.view import (
     TEMPORARY,

@@ -12,7 +12,7 @@ from tools.grading.bug_search.runner import evaluate
 from tools.grading.bug_search.search import Finding
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 
 def finding(key: bytes) -> Finding:

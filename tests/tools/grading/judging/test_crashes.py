@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tools.grading.judging.crashes import failure_lines, notes_of_stderr
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 JAVA = """\
 Exception in thread "main" java.lang.RuntimeException: could not

@@ -18,7 +18,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.expected import ExpectationError, allowed_by_output
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.settings import CONFLICTS
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 PEERS = Path(__file__).resolve().parents[3] / "support" / "peers"
 

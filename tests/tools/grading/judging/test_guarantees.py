@@ -15,7 +15,7 @@ from scripts.dev.driver import run
 from tools.grading.bug_search.portable import Commands, make_portable
 from tools.grading.judging.guarantees import GuaranteeChecker
 from tools.grading.judging.marking import mark
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 from tools.grading.short_scripts import short_scripts
 
 START = "joinServer 0, joinServer 1, joinClient 5 0, joinClient 6 1, "

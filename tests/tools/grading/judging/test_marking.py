@@ -13,7 +13,7 @@ from tools.grading.judging.marking import mark
 from tools.grading.judging.settings import CONFLICTS
 from tools.grading.results.reporters import failure_details, to_dict
 from tools.grading.results.scoring import CaseResult, SubmissionResult
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 CUT = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nbreakConnection 0 1\nput 5 x a\n"
 

@@ -16,7 +16,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.matching import match
 from tools.grading.judging.output import with_keys
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 QUIET = b"joinServer 0\njoinClient 5 0\nput 5 a x"
 """A script without output."""

@@ -11,7 +11,7 @@ from support.cases import CORRECT, SCRIPT, case, guarantee_case, run_variant
 
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.verdict import check_run
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 from tools.grading.short_scripts import short_scripts
 
 CASE = case(check="guarantees")

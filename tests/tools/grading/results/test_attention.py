@@ -13,7 +13,7 @@ from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.attention import concerns, doubt
 from tools.grading.results.scoring import CaseResult
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
 

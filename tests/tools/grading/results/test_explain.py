@@ -9,7 +9,7 @@ import pytest
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.explain import explain
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 

@@ -7,7 +7,7 @@ from support.grades import require_namespaces
 
 from tools.grading.running.core_sharing import Schedule
 from tools.grading.running.process_tree import available_memory_share
-from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Job, Workers
 
 TIMED_OUT, ENDED = RunResult(b"", b"", "time"), RunResult(b"", b"", "ended")

@@ -23,7 +23,7 @@ from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.results.scoring import Grader, collect
-from tools.grading.running.sandbox import Input, Limits
+from tools.grading.running.program import Input, Limits
 from tools.grading.running.workers import Job, Workers
 
 pytestmark = pytest.mark.long
@@ -144,7 +144,7 @@ def run_changed(folder: Path, place: str, statement: str, tool: str, *options: s
     copy_sources(hand_in(folder / "copy", {}))
     line = SANDBOX[place]
     edit(
-        folder / "copy/tools/grading/running/sandbox.py",
+        folder / "copy/tools/grading/running/launch.py",
         line,
         line.replace(line.strip(), f"{statement}; {line.strip()}"),
     )
@@ -169,7 +169,7 @@ def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Pat
 @pytest.mark.parametrize(
     ("file", "line", "error", "reason"),
     [
-        ("sandbox.py", "    if program.entry_point is None:", "OSError('own text')", "own text"),
+        ("launch.py", "    if program.entry_point is None:", "OSError('own text')", "own text"),
         ("workers.py", "        ours, theirs = socket.socketpair()", "OSError('own text')", "own text"),
         ("workspace.py", "        self._home.reset(self._home_template)\n        self._c", "OSError('own')", "own"),
         ("workspace.py", "        variables = self._inherited |", "OSError(5, 'own', '/a/b')", "/a/b: own"),

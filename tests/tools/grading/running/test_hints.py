@@ -8,7 +8,7 @@ import pytest
 from scripts.dev.driver import LIMIT_SECONDS
 from tools.grading.judging.crashes import environment_cause
 from tools.grading.running.hints import sandbox_hint
-from tools.grading.running.sandbox import RunResult
+from tools.grading.running.program import RunResult
 
 PROGRAM = """\
 import multiprocessing, threading

@@ -23,7 +23,7 @@ from support.grades import (
 )
 
 from scripts.dev.driver import ROOT
-from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Job, Workers
 
 
@@ -35,7 +35,8 @@ def tests(tmp_path: Path) -> Path:
 FORKED_AND_STARTED = """\
 import os, sys
 from pathlib import Path
-from tools.grading.running.sandbox import Input, Limits, Program, run
+from tools.grading.running.sandbox import run
+from tools.grading.running.program import Input, Limits, Program
 
 CODE = "from signal import *; print([n for n in range(1, 32) if getsignal(n) == SIG_IGN], flush=True)"
 
