@@ -28,7 +28,7 @@ import weakref
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, SupportsIndex
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, SupportsIndex
 
 if TYPE_CHECKING:
     from typing import Self
@@ -100,9 +100,9 @@ class Uncertain(DaadkvsError):
 
 
 class Event(NamedTuple):
-    """An asynchronous notification. Its `type` is "died" or "warning"."""
+    """An asynchronous notification."""
 
-    type: str
+    type: Literal["died", "warning"]
     text: str
     ids: tuple[int, ...] = ()
 

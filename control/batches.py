@@ -9,6 +9,7 @@ import msgpack
 
 from base.diagnostics import tracing
 from base.formats.limits import BATCH_TIMEOUTS
+from base.formats.messages import ServerLoss, losses_from_wire
 from base.formats.wal import StorageError
 from base.rpc import transport
 from control import trace_events
@@ -137,8 +138,8 @@ class BatchCalls:
             self._supervisor.postpone_report(self._members.clients[client_id])
             return None
         answers, losses = self._results.answers[client_id]
-        _, latest_loss = losses[-1] if losses else (None, None)
-        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
+        loss = next(iter(losses_from_wire(losses).values()), None)  # there is at most one
+        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), loss)
 
     def commit(self, server_ids: Collection[int], batch_id: int) -> None:
         self._is_committed = True  # every log has its part, so it no longer matters how far these calls get
@@ -153,7 +154,7 @@ class BatchCalls:
         self._supervisor.kill_failed(failures)
         return [server_id for server_id in server_ids if server_id not in answers]
 
-    def kill_server(self, server_id: int, loss: str) -> None:
+    def kill_server(self, server_id: int, loss: ServerLoss) -> None:
         self._supervisor.kill_failed(self._supervisor.diagnose({server_id: loss}))
 
     def truncate(self, server_id: int, batch_id: int) -> None:

@@ -18,7 +18,7 @@ from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any, assert_never
 
-from base.formats.causes import Cause
+from base.formats.causes import Cause, EventName
 from base.formats.commands import Command
 from base.formats.messages import (
     CommandOutcome,
@@ -116,8 +116,8 @@ class History:
         if self._first_malformed and not self._has_answers:
             self.notice("malformed", [], self._first_malformed)
 
-    def notice(self, event: str, ids: Iterable[int], text: str) -> None:
-        """Record an event that isn't a command ("died", "warning" or "malformed"), and flush."""
+    def notice(self, event: EventName, ids: Iterable[int], text: str) -> None:
+        """Record an event that isn't a command, and flush."""
         now = time.monotonic_ns() - self._start
         self._lines.append(
             f'{{"index": {self._index}, "type": "info", "process": {MASTER}, "f": "{event}", '

@@ -23,6 +23,9 @@ CauseKind = Literal[
 
 CAUSE_KINDS: tuple[CauseKind, ...] = get_args(CauseKind)
 
+EventName = Literal["died", "warning", "malformed"]
+"""What a history records besides commands."""
+
 
 class Cause(NamedTuple):
     """The kind of an error, and the id of the server or client that it concerns (None for "other")."""

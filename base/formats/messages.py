@@ -26,10 +26,10 @@ these. Wire forms are stored in traces, so later releases must still be able to 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple, NewType, TypeVar
 
 import msgpack
 
@@ -185,12 +185,63 @@ def checked_put(key: bytes, value: bytes, timestamp: int, clock: WireClock) -> O
     return Operation(key, value, timestamp, clock=NodeClock.from_wire(clock))
 
 
+# -- why a server gives no reply ---------------------------------------------------------------------------
+
+WireRefusal = NewType("WireRefusal", tuple[str, bool])
+"""A `RefusedError`, as a server returns it instead of a packed `Reply`."""
+
+
+class RefusedError(Exception):
+    """The server refused the operation, for example because its disk is full. The message gives the reason.
+
+    *is_uncertain* is true if its log may hold the put anyway.
+    """
+
+    def __init__(self, reason: str, is_uncertain: bool = False) -> None:
+        super().__init__(reason)
+        self.is_uncertain = is_uncertain
+
+    def to_wire(self) -> WireRefusal:
+        """Encode the refusal."""
+        return WireRefusal((str(self), self.is_uncertain))
+
+    @classmethod
+    def from_wire(cls, wire: WireRefusal) -> RefusedError:
+        """Decode the result of `to_wire`."""
+        return cls(*wire)
+
+
+LossKind = Literal[
+    "died",  # the connection broke, or couldn't be made
+    "unresponsive",  # the call timed out
+    "failed",  # the server answered with an error
+]
+
+
+class ServerLoss(NamedTuple):
+    """How a server has failed a client."""
+
+    kind: LossKind
+    error: str = ""
+    """The server's message, if it has "failed"."""
+
+
+WireLosses = tuple[tuple[int, LossKind, str], ...]
+"""What a client reports to the master: the id of each server that has failed, and the fields of its `ServerLoss`."""
+
+
+def losses_to_wire(losses: Mapping[int, ServerLoss]) -> WireLosses:
+    """Encode the losses of servers, by id."""
+    return tuple([(server, *loss) for server, loss in losses.items()])
+
+
+def losses_from_wire(wire: WireLosses) -> dict[int, ServerLoss]:
+    """Decode the result of `losses_to_wire`."""
+    return {server: ServerLoss(kind, error) for server, kind, error in wire}
+
+
 # -- outcomes of commands ----------------------------------------------------------------------------------
 # Compare these by type first: as tuples, outcomes of different types with equal fields are equal.
-
-
-WireRefusal = tuple[str, bool]
-"""What a server returns instead of a reply: the reason, and whether its log may hold the put anyway."""
 
 
 class Stored(NamedTuple):

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Literal, assert_never, get_args
+from typing import Any, assert_never, get_args
 
-from base.formats.causes import read_cause
+from base.formats.causes import EventName, read_cause
 from base.formats.commands import COMMAND_NAMES, CommandName
 from checking.history.checker import show
 from checking.history.timeline import FOREVER
 
 KINDS = frozenset(("invoke", "ok", "fail", "info"))
-
-EventName = Literal["died", "warning", "malformed"]
 
 EVENT_NAMES = frozenset(get_args(EventName))
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import router
 from base.formats.commands import Command
-from base.formats.messages import Write
+from base.formats.messages import ServerLoss, Write
 from base.formats.store_folder import cut_batch
 from base.formats.wal import StorageError
 from checking.simulator.cluster import GOSSIP_INTERVAL
@@ -168,9 +168,9 @@ class SimulatedBatchCalls:
         server = self._world.servers[self._server_of[client.id]]
         batch = self._batches.get(server.id)
         if not server.running:
-            return MemberAnswer(None, "died")
+            return MemberAnswer(None, ServerLoss("died"))
         if server.id in self._frozen:
-            return MemberAnswer(None, "silent")
+            return MemberAnswer(None, ServerLoss("unresponsive"))
         reply = batch.replies.get(client.id) if batch is not None else None
         if server.freeze == AFTER_ONE_REPLY and reply is not None:
             self._freeze(server)  # no other client gets a reply
@@ -202,7 +202,7 @@ class SimulatedBatchCalls:
         try:
             self._world.peers[server].discard_batch(batch_id)
         except StorageError:
-            self.kill_server(server, "")
+            self.kill_server(server, ServerLoss("died"))
             return False
         return True
 
@@ -214,7 +214,7 @@ class SimulatedBatchCalls:
             self._world.kill(server)
         return server.running
 
-    def kill_server(self, server: int, loss: str) -> None:
+    def kill_server(self, server: int, loss: ServerLoss) -> None:
         self._world.kill(self._world.servers[server])
 
     def truncate(self, server: int, batch_id: int) -> None:

@@ -45,7 +45,17 @@ from typing import Literal, NamedTuple, Protocol
 
 import msgpack
 
-from base.formats.messages import Columns, GetAnswer, Missing, Operation, OperationSuccess, Reply, Stored, outcome_of
+from base.formats.messages import (
+    Columns,
+    GetAnswer,
+    Missing,
+    Operation,
+    OperationSuccess,
+    Reply,
+    ServerLoss,
+    Stored,
+    outcome_of,
+)
 from base.formats.output import answer_line
 from model import Decision
 from node.protocol.session import Session
@@ -156,8 +166,8 @@ class MemberAnswer(NamedTuple):
 
     answers: list[GetAnswer] | None
     """The answers to its gets, or None if the server aborted the batch or failed."""
-    server_loss: str | None
-    """How the server failed, if it did: "died", "silent" (timed out) or an error message."""
+    server_loss: ServerLoss | None
+    """How the server failed, if it did."""
 
 
 class Route(NamedTuple):
@@ -205,7 +215,7 @@ class Calls(Protocol):
     def discard(self, servers: Collection[int], batch_id: int, /) -> Collection[int]:
         """Make these servers discard the batch. Kill and return those that don't confirm it."""
 
-    def kill_server(self, server: int, loss: str, /) -> None:
+    def kill_server(self, server: int, loss: ServerLoss, /) -> None:
         """Kill a server that a client has reported as failed (see `MemberAnswer.server_loss`)."""
 
     def truncate(self, server: int, batch_id: int, /) -> None:
@@ -319,7 +329,7 @@ class Batch:
                 misses += [at for at, answer in zip(of_gets, gets, strict=True) if answer == Missing.DEPENDENCY.value]
         return sorted(misses)
 
-    def _discard(self, calls: Calls, losses: Mapping[int, str], answered: Collection[int]) -> None:
+    def _discard(self, calls: Calls, losses: Mapping[int, ServerLoss], answered: Collection[int]) -> None:
         """Remove the batch from all servers, including the failed ones, and from the clients that *answered*."""
         for server, loss in losses.items():
             calls.kill_server(server, loss)

@@ -20,6 +20,7 @@ from base.formats.messages import (
     NoUsableServer,
     OperationOutcome,
     Refusal,
+    RefusedError,
     Reply,
     StaleAnswers,
     Stored,
@@ -27,17 +28,6 @@ from base.formats.messages import (
     outcome_of,
 )
 from vector_clock import NodeClock, Version, is_older
-
-
-class RefusedError(Exception):
-    """The server refused the operation, for example because its disk is full. The message gives the reason.
-
-    *is_uncertain* is true if its log may hold the put anyway.
-    """
-
-    def __init__(self, reason: str, is_uncertain: bool = False) -> None:
-        super().__init__(reason)
-        self.is_uncertain = is_uncertain
 
 
 class ServerLostError(Exception):

@@ -85,8 +85,8 @@ MUTANTS = [
     ),
     Mutant(
         "a new connection is not sent its shape",
-        "control/cluster.py",
-        "if shapes is not None and shapes.has_shape(client.id, [server]):",
+        "control/client_calls.py",
+        "if shapes is not None and shapes.has_shape(client.id, [server_id]):",
         "if False:",
         fails(
             "control/test_shapes.py::test_restarted_client_gets_its_shape",

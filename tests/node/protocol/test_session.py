@@ -17,13 +17,14 @@ from base.formats.messages import (
     NoValue,
     Operation,
     Refusal,
+    RefusedError,
     Reply,
     UncertainPut,
     Value,
 )
 from model import Model, Pull
 from node.protocol.batch import SubBatch
-from node.protocol.session import RefusedError, ServerLostError, Session
+from node.protocol.session import ServerLostError, Session
 from vector_clock import Dot, NodeClock, Replica, VectorClock, Version
 
 KEYS = [b"a", b"b"]
