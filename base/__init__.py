@@ -1,1 +1,4 @@
-"""What every process needs."""
+"""What every process needs, whatever its role.
+
+May import: vector_clock.py.
+"""

@@ -53,8 +53,10 @@ _OUT_OF_MEMORY = "could not be started: out of memory"
 
 _MAKE = "run `make` to set up .venv and ./master"
 
-_ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
-_VENV = os.path.join(_ROOT, ".venv")
+ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+"""The folder that contains master.py: the checkout, or daadkvs/app/ in an installation."""
+
+_VENV = os.path.join(ROOT, ".venv")
 _VENV_PYTHON = os.path.join(_VENV, "bin", "python")
 
 _LIBRARIES = ("lib", "lib64")
@@ -63,7 +65,7 @@ _LIBRARIES = ("lib", "lib64")
 _RESTARTED = "DAADKVS_RESTARTED"
 """An environment variable that tells a program that it has just been restarted into .venv."""
 
-IS_CHECKOUT = os.path.exists(os.path.join(_ROOT, "daadkvs.py"))
+IS_CHECKOUT = os.path.exists(os.path.join(ROOT, "daadkvs.py"))
 """False in an installation, where this code is in daadkvs/app/ (see pyproject.toml)."""
 
 
@@ -77,7 +79,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     *name* is the caller's `__name__`. Neither a module that was merely imported nor one that `is_hosted` is restarted.
     *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
     """
-    install_directory = os.path.dirname(os.path.dirname(_ROOT))
+    install_directory = os.path.dirname(os.path.dirname(ROOT))
     if not IS_CHECKOUT and install_directory not in map(os.path.realpath, sys.path):
         sys.path.insert(1, install_directory)  # `pip install --target` puts the dependencies there
     if name != "__main__":

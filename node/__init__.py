@@ -1,1 +1,4 @@
-"""The rest of server.py and client.py."""
+"""The rest of server.py and client.py: their threads, waits and remote calls.
+
+May import: base/, model.py, router.py, vector_clock.py.
+"""

@@ -1,1 +1,4 @@
-"""Entry points, which parse options, call the other packages and print the results."""
+"""Entry points, which parse options, call the other packages and print the results.
+
+May import: anything.
+"""

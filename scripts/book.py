@@ -26,7 +26,7 @@ from typing import Any
 
 from tools.cli.shared import need, run_main
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(environment.ROOT)
 
 BOOK = ROOT / "docs" / "book"
 CONFIG, STYLE, WORKER = BOOK / "mkdocs.yml", BOOK / "book.css", BOOK / "worker.js"

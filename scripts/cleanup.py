@@ -11,13 +11,13 @@ import signal
 if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # no traceback from a Ctrl-C
 
+import os
 import sys
 from collections.abc import Sequence
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
+from base.environment import ROOT
 from base.processes.run_directory import search_paths
 from scripts.subcommands import PROGRAMS
 from tools.cleanup import Cleanup
@@ -37,7 +37,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     )
     parser.add_argument("--orphans", action="store_true", help="only clean up runs whose master is gone")
     options = parser.parse_args(argv)
-    commands = [str(ROOT / "scripts" / "subcommands.py")]
+    commands = [os.path.join(ROOT, "scripts", "subcommands.py")]
     cleanup = Cleanup(options.orphans, commands, PROGRAMS.keys() - {"run"})
     cleanup.run()
     for folder in remove_abandoned(search_paths()):

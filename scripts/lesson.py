@@ -26,6 +26,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from base.environment import ROOT
 from base.system.text import NotTextError, clean, read_file, read_stream
 from checking.outcomes.plan import check_line_count
 from control.language.examples import example_names, script_path
@@ -34,7 +35,7 @@ from control.settings import check_trace_folder
 from scripts import check, report
 from scripts.generate import add_options
 from tools import own_outputs
-from tools.cli.shared import ROOT, make_parser, run_main
+from tools.cli.shared import make_parser, run_main
 from tools.cli.stopping import SignalRelay, deferred_signals
 from tools.report.paths import short_names
 from tools.workload import Workload, WorkloadPlan

@@ -22,13 +22,14 @@ from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
+from base.environment import ROOT
 from base.formats.commands import UnsupportedCommandError
 from base.system.text import NotTextError, read_file
 from control.console import signals
 from control.console.command_line import seconds
 from control.console.output.help import SUMMARIES
 from control.language.examples import script_path
-from tools.cli.shared import ROOT, called, make_parser, open_in_browser, run_main
+from tools.cli.shared import called, make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import MAX_REQUEST_BYTES, WebServer

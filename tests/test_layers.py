@@ -1,4 +1,4 @@
-"""The layers of docs/architecture.md: imports run downwards only, without cycles."""
+"""The layers of docs/architecture.md: imports run downwards only, without cycles, and as each package declares."""
 
 from __future__ import annotations
 
@@ -31,11 +31,8 @@ LAYERS = (
 )
 """From top to bottom. Modules on one line may import each other."""
 
-GRADING_LAYERS = ("results", "intake", "judging", "running")
-"""The folders of tools/grading/, from top to bottom. The rest of the grader lies above them."""
-
 OBSERVERS = ("tools.report", "checking")
-"""These packages examine runs from outside: they import no process, and only the trace format from rpc/."""
+"""These packages examine runs from outside: they import no process, no RPC, and of tracing only the format."""
 
 PROCESSES = ("server", "client", "watchdog", "control.cluster")
 
@@ -117,11 +114,32 @@ def test_imports_run_downwards_only() -> None:
     assert upwards == set()
 
 
-def test_imports_of_the_grader_run_downwards_only() -> None:
-    folders = {name: name.split(".")[2] for name in imports() if name.startswith("tools.grading.")}
-    assert {*GRADING_LAYERS} <= {*folders.values()}
-    ranks = {name: GRADING_LAYERS.index(folder) if folder in GRADING_LAYERS else -1 for name, folder in folders.items()}
-    assert {f"{a} -> {b}" for a in ranks for b in imports()[a] & ranks.keys() if ranks[b] < ranks[a]} == set()
+def allowed_by(package: str) -> list[str]:
+    """Return what a package's docstring lets it import besides itself: folders, modules, or the modules in a folder."""
+    docstring = ast.get_docstring(ast.parse(source(MODULES[package]))) or ""
+    _, found, listed = docstring.partition("\n\nMay import: ")
+    assert found, f"{MODULES[package]} must end in a paragraph that starts with `May import:`"
+    return [""] if listed == "anything." else re.findall(r"\S+(?:/|\.py)(?=,|\.$)", listed)
+
+
+def is_in(path: Path, place: str) -> bool:
+    return Path("/", path).match(f"/{place}") if place.endswith(".py") else path.is_relative_to(place)
+
+
+def test_packages_import_only_what_they_declare() -> None:
+    packages = [name for name, path in MODULES.items() if path.name == "__init__.py" and path.parts[0] in PACKAGES]
+    undeclared = set()
+    for package in packages:
+        folder = str(MODULES[package].parent)
+        places = [folder, *allowed_by(package)]
+        undeclared |= {
+            f"{folder}/__init__.py: {a} -> {b}"
+            for a in imports()
+            if is_in(MODULES[a], folder)
+            for b in imports()[a]
+            if not any(is_in(MODULES[b], place) for place in places)
+        }
+    assert undeclared == set()
 
 
 def test_imports_make_no_cycle() -> None:

@@ -29,11 +29,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from base.environment import ROOT
 from base.processes import run_directory
 from base.processes.run_directory import Agent, Owner, Process
 from base.system import process_table
 
-MASTER = Path(__file__).resolve().parent.parent / "master.py"
+MASTER = Path(ROOT, "master.py")
 
 STARTUP_SECONDS = 60.0
 """The age at which a run directory without an `owner` file is considered abandoned."""

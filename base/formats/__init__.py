@@ -1,1 +1,4 @@
-"""Data formats: messages, the write-ahead log, printed output, text files, and their limits."""
+"""Data formats and their limits: commands, messages, printed output, and a store's files.
+
+May import: base/system/, vector_clock.py.
+"""

@@ -1,1 +1,4 @@
-"""Starting processes."""
+"""Starting processes: the fork server, and the directory that a run's processes share.
+
+May import: base/.
+"""

@@ -35,6 +35,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from base.environment import ROOT
 from base.system import process_table
 
 LONGEST_NAME = f"server-{'9' * 18}/snapshot.{'9' * 20}.damaged-{'9' * 20}"
@@ -146,7 +147,7 @@ class RunDirectory:
 
 def checkout_hash() -> str:
     """Return the hash of this checkout's path that appears in the names of its run directories."""
-    checkout = os.fsencode(Path(__file__).resolve().parents[2])
+    checkout = os.fsencode(ROOT)
     return f"{binascii.crc32(checkout):08x}{binascii.crc_hqx(checkout, 0):04x}"
 
 

@@ -1,1 +1,4 @@
-"""Communication between processes: addresses, connections, timeouts, forking and tracing."""
+"""Calls between processes, over RPyC. Other code mostly needs only transport.py.
+
+May import: base/diagnostics/, base/formats/, base/system/.
+"""

@@ -1,1 +1,4 @@
-"""What a user sees and types, and what a program reads."""
+"""A run from start to end: its options and signals, what a user types, and what is printed.
+
+May import: base/, control/*.py, control/language/, node/protocol/, vector_clock.py.
+"""

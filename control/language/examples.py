@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 
-EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__)))), "examples")
+from base.environment import ROOT
+
+EXAMPLES = os.path.join(ROOT, "examples")
 
 SCRIPT_ENDING = ".txt"
 

@@ -17,7 +17,7 @@ from importlib.util import MAGIC_NUMBER, find_spec
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[2]
+from base.environment import ROOT
 
 PATTERNS = (
     "client.py",
@@ -71,7 +71,7 @@ def build_bundle() -> Bundle:
 def _modules() -> Iterator[tuple[str, Path]]:
     """Yield the archive name and the local path of each module."""
     for pattern in PATTERNS:
-        for path in ROOT.glob(pattern):
+        for path in Path(ROOT).glob(pattern):
             yield str(path.relative_to(ROOT)), path
     for package in PURE_PACKAGES:
         yield from _files_of(package, ".py")

@@ -1,1 +1,4 @@
-"""Developer tools: benchmarks, chaos tests, fuzzing, a lab of virtual hosts and the lesson pages. Not installed."""
+"""What only developers use: benchmarks, chaos tests, fuzzing, virtual hosts and the lesson pages. Not installed.
+
+May import: anything.
+"""

@@ -21,10 +21,11 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from base import environment
 from base.system.process_table import commands, descendants, started
 from base.system.process_table import states as states  # re-exported
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(environment.ROOT)
 LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
 """The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
 workload, which takes half a minute alone and several times that beside other tests. Mutants that hang lower it."""

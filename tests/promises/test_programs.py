@@ -20,10 +20,11 @@ from pathlib import Path
 import pytest
 from support.grades import require_namespaces
 
+from scripts.dev.driver import ROOT
+
 pytestmark = pytest.mark.long
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
 
 PROGRAMS = sorted(path for path in HERE.glob("programs/*") if path.suffix in (".py", ".sh"))
 

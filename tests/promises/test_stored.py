@@ -30,9 +30,9 @@ from support import forking
 
 from daadkvs import Run
 from scripts.dev import driver
+from scripts.dev.driver import ROOT
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
 
 RELEASES = sorted(path.parent for path in HERE.glob("stored/*/data"))
 MOVED = sorted(HERE.glob("stored/*/moved"))

@@ -21,10 +21,8 @@ from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import Any, NoReturn
 
-from base.environment import IS_CHECKOUT
+from base.environment import IS_CHECKOUT, ROOT
 from base.system.foreground import is_in_foreground
-
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 
 _WITHOUT_MAKE = "python3 -m daadkvs"
 

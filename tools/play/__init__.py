@@ -1,1 +1,4 @@
-"""`daadkvs play`: a live cluster in the browser."""
+"""`daadkvs play`: a live cluster in the browser.
+
+May import: base/, checking/, control/, daadkvs.py, node/protocol/, router.py, vector_clock.py.
+"""

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 
 from base import environment
 from base.diagnostics import tracing
+from base.environment import ROOT
 from base.rpc import transport
 from base.system.display import printable
 from base.system.text import from_text, is_blank_or_comment, read_word, stripped, to_text, trim
@@ -67,7 +68,7 @@ CHUNK_CHARACTERS = 4096
 GRACE_SECONDS = 1.0
 """How long a script's command must have run before a single Ctrl-C gives up on it."""
 
-REPORT_SCRIPT = Path(__file__).resolve().parents[3] / "scripts" / "report.py"
+REPORT_SCRIPT = Path(ROOT, "scripts", "report.py")
 
 RESET_NOTICE = "(the cluster has been reset)"
 KEPT_DATA_NOTICE = "(all processes are stopped; the data in --data-dir is kept for joinServer)"

@@ -1,1 +1,4 @@
-"""Output."""
+"""What a run prints: answers, errors, help, status and progress, as text or as JSON.
+
+May import: base/, control/*.py, control/language/, vector_clock.py.
+"""

@@ -1,1 +1,4 @@
-"""Running commands."""
+"""Running one command or a whole script, and recording and printing the results.
+
+May import: base/, control/*.py, control/console/output/, control/language/, node/protocol/.
+"""

@@ -14,6 +14,7 @@ import pytest
 
 from control.remote import bootstrap, bundle
 from control.remote.bundle import Bundle
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 
@@ -74,9 +75,7 @@ def test_bundle_is_self_contained(code: Bundle, is_same: bool, tmp_path: Path) -
 
 def test_failed_start_is_reported_and_cleaned_up(code: Bundle, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first agent has an empty configuration, and the second has no code."""
-    monkeypatch.setattr(
-        sys, "path", [entry for entry in sys.path if Path(entry) not in (bundle.ROOT, bundle.ROOT / "tests")]
-    )
+    monkeypatch.setattr(sys, "path", [entry for entry in sys.path if Path(entry) not in (ROOT, ROOT / "tests")])
     reports: list[str] = []
     checkout = "0123456789ab"
     bootstrap.run_agent(pickle.dumps((*code, b"{}", checkout)), reports.append, lambda: True)

@@ -1,1 +1,4 @@
-"""The search behind `daadkvs test`: run scripts on a program, shrink those that fail, and report them."""
+"""The search behind `daadkvs test`: run scripts on a program, shrink those that fail, and report them.
+
+May import: base/, control/, tools/*.py, tools/grading/.
+"""

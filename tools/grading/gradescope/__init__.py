@@ -1,1 +1,4 @@
-"""The Gradescope autograder, and the code that packs it."""
+"""The Gradescope autograder, and the code that packs it.
+
+May import: base/, tools/grading/.
+"""

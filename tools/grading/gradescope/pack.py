@@ -15,23 +15,20 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from base.environment import ROOT
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running.program import Limits
-from tools.grading.running.workers import ROOT
 
 _MODULES = (
-    "tools/grading/**/*.py",
-    "base/formats/commands.py",
-    "base/system/display.py",
-    "base/system/text.py",
-    "base/formats/limits.py",
-    "base/system/deadline.py",
-    "base/system/descriptors.py",
     "base/diagnostics/module_output.py",
-    "base/system/process_table.py",
     "base/diagnostics/tagged_output.py",
+    "base/environment.py",
+    "base/formats/commands.py",
+    "base/formats/limits.py",
+    "base/system/*.py",
+    "tools/grading/**/*.py",
 )
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
@@ -75,9 +72,9 @@ def pack(
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
             _add(archive, name, Path(__file__).with_name(name).read_bytes(), 0o755)
-        for package in ("tools", "base", "base/diagnostics", "base/formats", "base/system"):
+        for package in ("tools", "base", "base/diagnostics", "base/formats"):
             _add(archive, f"{package}/__init__.py", b"", 0o644)
-        for module in sorted(module for pattern in _MODULES for module in ROOT.glob(pattern)):
+        for module in sorted(module for pattern in _MODULES for module in Path(ROOT).glob(pattern)):
             _add(archive, str(module.relative_to(ROOT)), module.read_bytes(), 0o644)
         if requirements is not None:
             _add(archive, "requirements.txt", requirements, 0o600)

@@ -7,4 +7,6 @@ archives, locator                unpack it and find its program
 uploads                          restores executable bits and line endings, and removes the metadata of macOS
 interpreters                     chooses its Python and packages
 own_project                      copies the current folder for `test`
+
+May import: base/, tools/grading/judging/, tools/grading/running/.
 """

@@ -16,6 +16,7 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
+from base.environment import ROOT
 from base.system.display import listed
 from tools.grading.intake.interpreters import (
     base_python,
@@ -35,7 +36,8 @@ from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
 from tools.grading.running.program import Input, Limits, RunResult
-from tools.grading.running.workers import ROOT, Job, Workers
+from tools.grading.running.workers import Workers
+from tools.grading.running.workspace import Job
 
 T = TypeVar("T")
 
@@ -158,9 +160,9 @@ def by_command(text: str, python: str | None = None) -> Submission:
         raise SubmissionError(f"it can't be started: {problem}")
     name = Path(next(filter(os.path.exists, argv), first)).name
     # Our own master starts warm, in less than half the time.
-    is_own = os.path.realpath(command[0]) in [os.path.realpath(ROOT / own) for own in PROGRAMS]
+    is_own = os.path.realpath(command[0]) in [os.path.realpath(Path(ROOT, own)) for own in PROGRAMS]
     submission = Submission(name, command=tuple(command), warm=is_own)
-    sources = [Path(arg) for arg in command if arg.endswith(".py") and Path(arg).resolve().parent != ROOT]
+    sources = [Path(arg) for arg in command if arg.endswith(".py") and Path(arg).resolve().parent != Path(ROOT)]
     return submission if python else _lend_packages(submission, sources)
 
 

@@ -10,4 +10,6 @@ blame                            which of several contradicting answers are mark
 shared_checkers                  lets the many ways to divide a run share their work
 guarantees, spread, write_order  the guarantee checker
 marking                          turns either check into a mark with feedback
+
+May import: base/, checking/, control/, router.py, tools/grading/running/.
 """

@@ -7,4 +7,6 @@ outputs, earlier                 write the results, and decide which earlier one
 entries, pages                   read earlier result files and pages
 reporters, feedback              text, JSON, CSV and CI formats; a student's HTML page
 explain                          explains correct answers from a run of Daadkvs
+
+May import: base/, control/, tools/grading/intake/, tools/grading/judging/, tools/grading/running/, tools/report/.
 """

@@ -15,12 +15,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from base.diagnostics.tracing import TraceError, read_run
+from base.environment import ROOT
 from control.explain import describe_unconstrained
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import MASTER, RunTimeline, TimelineWrite
 
-MASTER_PROGRAM = Path(__file__).resolve().parents[3] / "master.py"
+MASTER_PROGRAM = Path(ROOT, "master.py")
 
 _TIMEOUT_SECONDS = 60.0
 

@@ -12,7 +12,8 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Input, Limits, RunResult
-from tools.grading.running.workers import Job, Workers
+from tools.grading.running.workers import Workers
+from tools.grading.running.workspace import Job
 
 
 @dataclass(frozen=True)

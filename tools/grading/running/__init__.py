@@ -12,4 +12,6 @@ ports                            fixed ports without namespaces
 hints                            errors that point to a difference from a shell
 grader_failures                  a full disk and other failures that are no program's fault
 working_copy, scratch, folders   the files on disk
+
+May import: base/.
 """

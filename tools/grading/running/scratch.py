@@ -15,9 +15,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from base.environment import ROOT
 from tools.grading.running import folders
-
-ROOT = Path(__file__).resolve().parents[3]
 
 _PREFIX = "daadkvs-grade-"
 
@@ -33,7 +32,7 @@ def scratch_folder(base: str | None = None) -> Iterator[Path]:
     try:
         with suppress(OSError):  # If the file system has no locks, `cleanup` leaves the folder alone.
             fcntl.flock(fd, fcntl.LOCK_EX)
-            (folder / "checkout").write_bytes(bytes(ROOT))
+            (folder / "checkout").write_bytes(os.fsencode(ROOT))
         yield folder
     finally:
         try:
@@ -64,7 +63,7 @@ def _is_abandoned(folder: Path) -> bool:
         return False
     try:
         fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        return os.fstat(fd).st_uid == os.geteuid() and (folder / "checkout").read_bytes() == bytes(ROOT)
+        return os.fstat(fd).st_uid == os.geteuid() and (folder / "checkout").read_bytes() == os.fsencode(ROOT)
     except OSError:
         return False
     finally:

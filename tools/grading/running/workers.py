@@ -25,6 +25,7 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from base.environment import ROOT
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
 from tools.grading.running import folders
@@ -33,11 +34,9 @@ from tools.grading.running.grader_failures import GraderError, failure_of_run, s
 from tools.grading.running.isolation import become_subreaper, die_with_parent
 from tools.grading.running.process_tree import kill_descendants
 from tools.grading.running.program import Input, Limits, RunResult, failed_start
-from tools.grading.running.scratch import ROOT, scratch_folder
+from tools.grading.running.scratch import scratch_folder
 from tools.grading.running.view import covering_paths
 from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspace
-
-__all__ = ["ROOT", "Job", "Workers"]
 
 _PARENT_EXIT_SECONDS = 5.0
 """How long a worker waits for its parent to be gone. A dying process closes its sockets before that."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -12,6 +11,7 @@ from support.brute_force_outcomes import every_output_of_any_order
 from support.cases import CORRECT, case, marked, small_script, wrong_lines
 
 from checking.outcomes.analysis import outcomes
+from scripts.dev.driver import ROOT
 from tools.grading.judging import expected
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case
@@ -20,7 +20,7 @@ from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.settings import CONFLICTS
 from tools.grading.running.program import RunResult
 
-PEERS = Path(__file__).resolve().parents[3] / "support" / "peers"
+PEERS = ROOT / "tests" / "support" / "peers"
 
 CONCURRENT = b"""\
 joinServer 0

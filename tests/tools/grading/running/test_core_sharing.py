@@ -8,7 +8,8 @@ from support.grades import require_namespaces
 from tools.grading.running.core_sharing import Schedule
 from tools.grading.running.process_tree import available_memory_share
 from tools.grading.running.program import Input, Limits, RunResult
-from tools.grading.running.workers import Job, Workers
+from tools.grading.running.workers import Workers
+from tools.grading.running.workspace import Job
 
 TIMED_OUT, ENDED = RunResult(b"", b"", "time"), RunResult(b"", b"", "ended")
 

@@ -24,7 +24,8 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.results.scoring import Grader, collect
 from tools.grading.running.program import Input, Limits
-from tools.grading.running.workers import Job, Workers
+from tools.grading.running.workers import Workers
+from tools.grading.running.workspace import Job
 
 pytestmark = pytest.mark.long
 

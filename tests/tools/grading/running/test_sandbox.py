@@ -24,7 +24,8 @@ from support.grades import (
 
 from scripts.dev.driver import ROOT
 from tools.grading.running.program import Input, Limits, RunResult
-from tools.grading.running.workers import Job, Workers
+from tools.grading.running.workers import Workers
+from tools.grading.running.workspace import Job
 
 
 @pytest.fixture
