@@ -326,7 +326,9 @@ class Storage:
                 kept = self._set_aside(path)
                 warnings.append(
                     f"{path}: has writes that aren't in the store, and aren't served; the file is set aside as "
-                    f'{kept.name}; to get them back, see "Putting a file back" in docs/semantics.md'
+                    f"{kept.name}; to get them back, copy it between runs to "
+                    f"{self._folder.parent}/server-ID/{path.name} with an unused ID, join both servers and stabilize; "
+                    "that can also bring back a put that had failed"
                 )
             elif scan.corruptions:
                 self._set_aside(path)

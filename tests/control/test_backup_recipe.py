@@ -1,4 +1,4 @@
-"""The commands of "Backup and restore" and "Putting a file back" in docs/semantics.md, run as they are written."""
+"""The commands of "Backup and restore" and "Putting a file back" in docs/durability.md, run as they are written."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from scripts.dev.driver import LIMIT_SECONDS, ROOT, Result, command, run
 
 
 def recipes(heading: str) -> list[str]:
-    section = (ROOT / "docs" / "semantics.md").read_text("utf-8").partition(f"## {heading}\n")[2].split("\n## ")[0]
+    section = (ROOT / "docs" / "durability.md").read_text("utf-8").partition(f"## {heading}\n")[2].split("\n## ")[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
@@ -93,7 +93,7 @@ def test_destination_on_another_disk(tmp_path: Path, recipe: str, source: str, t
 
 
 def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
-    """The warning alone leads to the file and to the commands."""
+    """The warning alone is enough, since an installation has no manual."""
     do = partial(run_in, tmp_path)
     log = tmp_path / "data" / "server-0" / "log.0"
     do("put 5 a old\nput 5 b old")
@@ -103,10 +103,22 @@ def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
     found.rename(log)
     stdout, warning, status = do("printStore 0")
     assert (stdout, status) == (b"b:new\n", 0)
-    name, heading = re.fullmatch(r'warning: .* aside as (\S+); .*"(.*)" in docs/semantics.md\n', warning).groups()
-    recipe = re.sub(r"snapshot\.2\.damaged-\d+", name, "".join(recipes(heading)))
-    assert succeeds(recipe.replace("./master", shlex.join(command())), tmp_path)
+    name, target = re.search(r"aside as (\S+); .* runs to (\S+) with an unused ID, join both", warning).groups()
+    copy = Path(target.replace("/server-ID/", "/server-7/"))
+    copy.parent.mkdir()
+    copy.write_bytes((log.parent / name).read_bytes())
+    assert do("joinServer 7\nstabilize").status == 0
     assert do("printStore 0") == (b"a:old\nb:new\n", "", 0)
+
+
+@pytest.mark.long
+def test_recipe_takes_a_file_that_was_set_aside(tmp_path: Path) -> None:
+    log = tmp_path / "data" / "server-0" / "log.0"
+    run_in(tmp_path, "put 5 a old")
+    log.rename(log.with_name("log.0.damaged-1"))
+    recipe = re.sub(r"snapshot\.2\.damaged-\d+", "log.0.damaged-1", "".join(recipes("Putting a file back")))
+    assert succeeds(recipe.replace("./master", shlex.join(command())), tmp_path)
+    assert run_in(tmp_path, "printStore 0") == (b"a:old\n", "", 0)
     assert list(tmp_path.glob("data/server-*")) == [log.parent]
 
 

@@ -222,7 +222,7 @@ def template(names: Iterable[str]) -> str:
     """Return a tests.toml template for the given tests. It changes no setting until it is edited."""
     tests = "\n".join(f"[tests.{_toml_key(name)}]\n# points = 1\n" for name in dict.fromkeys(names))
     return f"""\
-# The settings of the tests in this folder. The Writing tests page of the Daadkvs manual lists them all.
+# The settings of the tests in this folder.
 
 [defaults]
 timeout = 10            # seconds
@@ -232,8 +232,19 @@ credit = "answers"      # each correct answer counts; or "script": all or nothin
 visibility = "visible"  # or "hidden", "after_due_date", "after_published"
 order = "sorted"        # of printStore's lines; or "free"
 conflicts = "last put"  # wins among concurrent puts; or "any, but everywhere the same"
+# durable = true        # with "guarantees": a killed server must keep its data
+# client_cache = false  # with "guarantees": a client must not answer from its cache
+# allow_err_key = true  # with "guarantees": accept ERR_KEY for ERR_DEP if the server may have no value
+# per_line = 0.05       # send one line at a time, each after this many seconds without output
+# comments = true       # also send comments and empty lines
+# errors = true         # the scripts have intentional errors
+# tags = ["part-1"]     # labels for Gradescope
+# pattern = '^(?P<key>[^:]+):(?P<value>.*)$'  # the format of an answer; other lines are ignored
 # build = "make -B"     # builds a submission, once
+# build_timeout = 120   # seconds
 # master = "./master"   # starts it
+# files = ["*.pdf"]     # required files
+# separate_processes = true  # list a program that never starts another process
 
 # A setting below overrides both the script's header and the defaults. Remove its # to use it.
 

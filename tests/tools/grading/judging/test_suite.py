@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
 from support.cases import case
 
+from scripts.dev.driver import ROOT
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import MAX_LINES, SuiteError, read_suite, write_template
@@ -45,6 +47,16 @@ def test_template_overrides_no_points(tests: Path) -> None:
     assert [test.settings for test in read_suite(tests).cases] == before
     path.write_text(path.read_text().replace("\n[defaults]\n", "\n[defaults]\npoints = 3\n"))
     assert [test.settings.points for test in read_suite(tests).cases] == [3, 5]
+
+
+def test_template_lists_every_setting(tests: Path) -> None:
+    """An installation has no manual. Each line is valid without its #."""
+    path = write_template(tests)
+    text = re.sub(r"(?m)^# (?=\w+ = )", "", path.read_text())
+    documented = re.findall(r"(?m)^\| `(\w+)`", (ROOT / "docs" / "writing-tests.md").read_text("utf-8"))
+    assert len(documented) > 10 and set(documented) <= set(re.findall(r"(?m)^(\w+) = ", text))
+    path.write_text(text.replace('check = "outputs"', 'check = "guarantees"'))
+    assert read_suite(tests).cases[0].settings.durable
 
 
 @pytest.mark.parametrize("name", ["one.in", "Icon\r", 'a "b" \\ é.txt'])
