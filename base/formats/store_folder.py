@@ -23,19 +23,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.formats.delta import largest_timestamp_in
-from base.formats.wal import (
-    BLOCK_BYTES,
-    Progress,
-    Scan,
-    StorageError,
-)
+from base.formats.wal import BLOCK_BYTES, Progress, Scan, StorageError
 from base.system.display import escape_surrogates
-from base.system.files import (
-    IN_USE_REMEDY,
-    Lock,
-    check_owner,
-    sync_path,
-)
+from base.system.files import IN_USE_REMEDY, Lock, check_owner, sync_path
 
 TIMESTAMP_BYTES = 16 << 10
 """How much is logged between two records of the largest timestamp. A smaller store needs none."""

@@ -2,17 +2,8 @@
 
 from __future__ import annotations
 
-from scripts.dev.measure import (
-    cluster,
-    median,
-    puts,
-    timed_master,
-)
-from scripts.dev.scale_benchmarks import (
-    cluster_sizes,
-    join_costs,
-    run_mesh,
-)
+from scripts.dev.measure import cluster, median, puts, timed_master
+from scripts.dev.scale_benchmarks import cluster_sizes, join_costs, run_mesh
 
 
 def plot(path: str) -> None:

@@ -13,11 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, NamedTuple
 
-from scripts.dev.measure import (
-    MASTER,
-    cluster,
-    put_script,
-)
+from scripts.dev.measure import MASTER, cluster, put_script
 
 LIMIT_SECONDS = 120.0
 

@@ -15,15 +15,7 @@ from typing import NamedTuple
 
 from scripts.dev.lab import why_no_lab
 from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
-from scripts.dev.measure import (
-    Row,
-    alternate,
-    cluster,
-    prints,
-    puts,
-    run_script,
-    timed_master,
-)
+from scripts.dev.measure import Row, alternate, cluster, prints, puts, run_script, timed_master
 
 
 class Place(NamedTuple):

@@ -6,13 +6,7 @@ import re
 from collections.abc import Iterable
 
 from scripts.dev.driver import MasterProcess, Result, run, wait_until
-from scripts.dev.lab import (
-    Lab,
-    LabHost,
-    LabProcess,
-    Listening,
-    only_child,
-)
+from scripts.dev.lab import Lab, LabHost, LabProcess, Listening, only_child
 
 
 def run_on(cluster: LabCluster, script: str | bytes, *options: str, timeout: float = 60.0) -> Result:

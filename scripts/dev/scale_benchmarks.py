@@ -20,16 +20,7 @@ from base.formats.delta import pack_delta
 from base.formats.messages import Operation
 from base.system import process_table
 from model import Model
-from scripts.dev.measure import (
-    Row,
-    cluster,
-    cpu_seconds,
-    median,
-    prints,
-    puts,
-    run_script,
-    timed_master,
-)
+from scripts.dev.measure import Row, cluster, cpu_seconds, median, prints, puts, run_script, timed_master
 from storage import Storage
 from vector_clock import Replica
 

@@ -14,11 +14,7 @@ from support.batches import PADDING, run_batched
 from support.errors import store_in_use
 from support.small_cluster import CLUSTER, cluster
 
-from scripts.dev.driver import (
-    MasterProcess,
-    run,
-    wait_until,
-)
+from scripts.dev.driver import MasterProcess, run, wait_until
 
 
 @pytest.mark.long

@@ -18,16 +18,7 @@ import pytest
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 from support.sources import copy_sources
 
-from scripts.dev.driver import (
-    LIMIT_SECONDS,
-    ROOT,
-    MasterProcess,
-    command,
-    processes,
-    run,
-    run_directory,
-    wait_until,
-)
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
 
 # -- sockets and files -------------------------------------------------------------------------------------
 

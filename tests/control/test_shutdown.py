@@ -16,15 +16,7 @@ import pytest
 from support.faults import wait_until_read
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 
-from scripts.dev.driver import (
-    LIMIT_SECONDS,
-    ROOT,
-    MasterProcess,
-    command,
-    processes,
-    run_directory,
-    wait_until,
-)
+from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run_directory, wait_until
 
 MASTER_DEATH_SECONDS = 2.0
 SLACK_SECONDS = 4.0

@@ -10,12 +10,7 @@ from pathlib import Path
 
 import pytest
 from support import forking
-from support.histories import (
-    HEADER,
-    failover_get,
-    put_and_get,
-    to_jsonl,
-)
+from support.histories import HEADER, failover_get, put_and_get, to_jsonl
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 

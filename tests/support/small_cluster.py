@@ -7,13 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from scripts.dev.driver import (
-    MasterProcess,
-    processes,
-    run_directory,
-    state,
-    wait_until,
-)
+from scripts.dev.driver import MasterProcess, processes, run_directory, state, wait_until
 
 CLUSTER = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\n"
 EXTRAS = ("client 5", "client 6", "spawner")

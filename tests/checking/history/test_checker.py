@@ -15,16 +15,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from support.brute_force_checker import BruteForceChecker
-from support.histories import (
-    GOSSIP,
-    HEADER,
-    HistoryWriter,
-    get,
-    history,
-    put,
-    to_jsonl,
-    verdict_of,
-)
+from support.histories import GOSSIP, HEADER, HistoryWriter, get, history, put, to_jsonl, verdict_of
 from support.random_histories import RandomRun, puzzle, tamper
 
 from checking.history.verdict import Verdict, check

@@ -8,17 +8,7 @@ from typing import Any
 
 import pytest
 from support.brute_force_checker import BruteForceChecker
-from support.histories import (
-    GOSSIP,
-    HEADER,
-    HistoryWriter,
-    failover_get,
-    get,
-    history,
-    put,
-    to_jsonl,
-    verdict_of,
-)
+from support.histories import GOSSIP, HEADER, HistoryWriter, failover_get, get, history, put, to_jsonl, verdict_of
 
 from checking.history import reasons
 from checking.history.propagation import KeyConstraints, KeyLog, Steps

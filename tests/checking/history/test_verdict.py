@@ -8,17 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.histories import (
-    HEADER,
-    SETUP,
-    HistoryWriter,
-    get,
-    history,
-    put,
-    put_and_get,
-    to_jsonl,
-    verdict_of,
-)
+from support.histories import HEADER, SETUP, HistoryWriter, get, history, put, put_and_get, to_jsonl, verdict_of
 
 
 def torn(text: str) -> str:

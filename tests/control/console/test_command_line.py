@@ -11,10 +11,7 @@ from support.results import assert_silent
 
 from control.console import command_line
 from control.language import grammar
-from scripts.dev.driver import (
-    ROOT,
-    run,
-)
+from scripts.dev.driver import ROOT, run
 
 
 @pytest.mark.parametrize("columns", ["0", "1", "2", "5", "-7", "many", "9" * 30, "9" * 5000])

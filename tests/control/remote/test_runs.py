@@ -12,11 +12,7 @@ from support.hosts import BACKENDS, parametrize_backends
 
 from base.diagnostics import tracing
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
-from scripts.dev.lab_cluster import (
-    LabCluster,
-    LabMasterProcess,
-    run_on,
-)
+from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
 
 pytestmark = pytest.mark.long
 

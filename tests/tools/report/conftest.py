@@ -8,13 +8,7 @@ from typing import Any
 
 import pytest
 from support.batches import PADDING
-from support.reports import (
-    LESSON_SCRIPT,
-    make_report,
-    opened,
-    record,
-    reported,
-)
+from support.reports import LESSON_SCRIPT, make_report, opened, record, reported
 from support.scripts import FAULTS, SESSIONS, generated
 from support.timelines import traced
 

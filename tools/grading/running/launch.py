@@ -17,16 +17,12 @@ from typing import NoReturn
 from base.diagnostics import module_output
 from tools.grading.running import isolation
 from tools.grading.running.filesystem import enter_private_root
-from tools.grading.running.process_tree import (
-    has_children,
-    reap,
-)
+from tools.grading.running.process_tree import has_children, reap
 from tools.grading.running.program import MAX_ERROR_LENGTH, Limits, Program, failed_start
 from tools.grading.running.view import View
 
 _MAX_SHARED = 20
 """How many shared folders init reports, so that its message fits into one atomic write."""
-
 
 _MAX_FRAMES = 10
 """How much of a bug's traceback is reported, for the same reason."""

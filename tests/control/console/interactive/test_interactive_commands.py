@@ -11,14 +11,7 @@ from pathlib import Path
 
 import pytest
 from support.pages import data_of
-from support.terminal import (
-    CTRL_C,
-    CTRL_D,
-    PROMPT,
-    Terminal,
-    both_terminals,
-    freeze,
-)
+from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze
 
 from base.diagnostics.tracing import read_run
 from scripts.dev.driver import command, processes, run, wait_until

@@ -7,15 +7,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from support.terminal import (
-    CTRL_C,
-    PROMPT,
-    Terminal,
-    both_terminals,
-    freeze,
-    paste,
-    start_cluster,
-)
+from support.terminal import CTRL_C, PROMPT, Terminal, both_terminals, freeze, paste, start_cluster
 
 from scripts.dev.driver import LIMIT_SECONDS, processes, run, state, wait_until
 

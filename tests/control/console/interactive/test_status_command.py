@@ -8,13 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from support.terminal import (
-    Terminal,
-    both_terminals,
-    freeze,
-    start_cluster,
-    status_rows,
-)
+from support.terminal import Terminal, both_terminals, freeze, start_cluster, status_rows
 
 from scripts.dev.driver import processes, state, wait_until
 

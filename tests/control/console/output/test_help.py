@@ -6,10 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from support.terminal import (
-    Terminal,
-    both_terminals,
-)
+from support.terminal import Terminal, both_terminals
 from support.transcripts import TRANSCRIPTS
 
 from base.formats.commands import COMMAND_NAMES

@@ -11,12 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
-from support.terminal import (
-    CTRL_C,
-    PROMPT,
-    Terminal,
-    freeze,
-)
+from support.terminal import CTRL_C, PROMPT, Terminal, freeze
 
 from control.console.output import progress
 from scripts.dev.driver import LIMIT_SECONDS, command, run

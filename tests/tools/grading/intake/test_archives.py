@@ -8,11 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    hand_in,
-    tarred,
-    zipped,
-)
+from support.grades import hand_in, tarred, zipped
 
 from tools.grading.intake.archives import ArchiveError, Unpacker
 

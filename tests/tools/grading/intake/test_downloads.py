@@ -6,14 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    grade,
-    hand_in,
-    tarred,
-    zipped,
-)
+from support.grades import CORRECT, SCRIPT, grade, hand_in, tarred, zipped
 
 from tools.grading.intake.downloads import find_submissions
 

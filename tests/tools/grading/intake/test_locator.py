@@ -8,17 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    SHELL,
-    grade,
-    hand_in,
-    marks,
-    scores,
-    tarred,
-    zipped,
-)
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, marks, scores, tarred, zipped
 
 
 @pytest.fixture

@@ -6,14 +6,7 @@ from pathlib import Path
 
 import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    SHELL,
-    grade,
-    hand_in,
-    zipped,
-)
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, zipped
 
 from tools.grading.intake.downloads import find_submissions
 from tools.grading.intake.owners import match_students

@@ -6,12 +6,7 @@ import csv
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    grade,
-    hand_in,
-)
+from support.grades import CORRECT, SCRIPT, grade, hand_in
 
 pytestmark = pytest.mark.long
 

@@ -7,13 +7,7 @@ from pathlib import Path
 
 import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    grade,
-    hand_in,
-    zipped,
-)
+from support.grades import CORRECT, SCRIPT, grade, hand_in, zipped
 
 from tools.grading.intake.roster import RosterError, read_roster
 from tools.grading.results.gradebook import Gradebook

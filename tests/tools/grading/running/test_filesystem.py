@@ -7,17 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    SHELL,
-    UNSHARE,
-    grade,
-    hand_in,
-    marks,
-    require_namespaces,
-    scores,
-)
+from support.grades import CORRECT, SCRIPT, SHELL, UNSHARE, grade, hand_in, marks, require_namespaces, scores
 
 
 @pytest.fixture

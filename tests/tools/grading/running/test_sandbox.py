@@ -12,15 +12,7 @@ import threading
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    SHELL,
-    grade,
-    hand_in,
-    marks,
-    scores,
-)
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, marks, scores
 
 from scripts.dev.driver import ROOT
 from tools.grading.running.program import Input, Limits, RunResult

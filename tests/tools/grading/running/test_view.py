@@ -8,16 +8,7 @@ import venv
 from pathlib import Path
 
 import pytest
-from support.grades import (
-    CORRECT,
-    SCRIPT,
-    SHELL,
-    UNSHARE,
-    hand_in,
-    marks,
-    require_namespaces,
-    scores,
-)
+from support.grades import CORRECT, SCRIPT, SHELL, UNSHARE, hand_in, marks, require_namespaces, scores
 
 
 @pytest.fixture

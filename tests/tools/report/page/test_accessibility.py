@@ -7,12 +7,7 @@ from typing import Any
 
 import pytest
 from support.pages import axe, use
-from support.reports import (
-    current,
-    make_report,
-    opened,
-    size,
-)
+from support.reports import current, make_report, opened, size
 
 
 @pytest.mark.long

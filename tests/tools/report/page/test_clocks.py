@@ -6,13 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.reports import (
-    make_report,
-    mark,
-    opened,
-    reported,
-    table,
-)
+from support.reports import make_report, mark, opened, reported, table
 from support.timelines import CLOCK_ONLY, CONFLICTS
 
 

@@ -6,15 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.reports import (
-    LESSON_SCRIPT,
-    assert_no_overlap,
-    boxes,
-    make_report,
-    opened,
-    record,
-    size,
-)
+from support.reports import LESSON_SCRIPT, assert_no_overlap, boxes, make_report, opened, record, size
 
 
 @pytest.mark.long

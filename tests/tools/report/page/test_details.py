@@ -7,9 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.reports import (
-    mark,
-)
+from support.reports import mark
 
 from base.diagnostics.tracing import read_run, with_vector_clocks
 

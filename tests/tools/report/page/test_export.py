@@ -9,14 +9,7 @@ from typing import Any
 
 import pytest
 from support.pages import use
-from support.reports import (
-    boxes,
-    filter_key,
-    make_report,
-    opened,
-    record,
-    toggle,
-)
+from support.reports import boxes, filter_key, make_report, opened, record, toggle
 
 SVG = "{http://www.w3.org/2000/svg}"
 

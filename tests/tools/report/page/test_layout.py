@@ -7,15 +7,7 @@ from typing import Any
 
 import pytest
 from support.pages import resize
-from support.reports import (
-    SIZES,
-    assert_no_overlap,
-    boxes,
-    make_report,
-    opened,
-    record,
-    size,
-)
+from support.reports import SIZES, assert_no_overlap, boxes, make_report, opened, record, size
 
 PANELS = "header, nav, #script, .player, .viewport, .stores, aside, footer"
 

@@ -10,13 +10,7 @@ from typing import Any
 
 import pytest
 from support.batches import PADDING
-from support.reports import (
-    make_report,
-    opened,
-    record,
-    size,
-    table,
-)
+from support.reports import make_report, opened, record, size, table
 
 from scripts.dev.driver import ROOT, MasterProcess
 

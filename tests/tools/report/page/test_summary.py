@@ -8,11 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.reports import (
-    current,
-    make_report,
-    opened,
-)
+from support.reports import current, make_report, opened
 
 from scripts.dev.driver import run
 

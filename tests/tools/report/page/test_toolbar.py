@@ -8,14 +8,7 @@ from typing import Any
 
 import pytest
 from support.pages import use
-from support.reports import (
-    filter_key,
-    mark,
-    opened,
-    reported,
-    table,
-    toggle,
-)
+from support.reports import filter_key, mark, opened, reported, table, toggle
 
 
 @pytest.mark.long

@@ -9,13 +9,7 @@ from typing import Any
 
 import pytest
 from support.pages import report
-from support.reports import (
-    make_report,
-    mark,
-    opened,
-    reported,
-    table,
-)
+from support.reports import make_report, mark, opened, reported, table
 
 from daadkvs import Run
 from scripts.dev.driver import run

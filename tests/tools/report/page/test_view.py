@@ -8,14 +8,7 @@ from typing import Any
 
 import pytest
 from support.pages import resize, wait_for_frame
-from support.reports import (
-    current,
-    filter_key,
-    mark,
-    opened,
-    reported,
-    table,
-)
+from support.reports import current, filter_key, mark, opened, reported, table
 
 
 def test_opens_on_first_err_dep(page: Any) -> None:
