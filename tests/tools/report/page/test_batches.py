@@ -25,8 +25,14 @@ AT_EVERY_LINE = """() => {
 }"""
 """For each line, the stores at its command and at its answer, and the explanation."""
 
-CONTRADICTIONS = """() => run.operations.filter(({ outcome, event, asked, key, write }) =>
-    outcome === "value" && run.storesAt(event).get(asked.at(-1).server).get(key) !== write).map(({ line }) => line)"""
+CONTRADICTIONS = """() => run.operations.filter(({ outcome, event, asked, key, write, began }, number) => {
+    if (outcome !== "value") return false;
+    const isBatched = [number - 1, number + 1].some((other) => run.operations[other]?.began === began);
+    const { server, event: answered } = asked.at(-1);
+    return run.storesAt(isBatched ? event : answered).get(server).get(key) !== write;
+}).map(({ line }) => line)"""
+"""The gets whose server doesn't hold what they read. If a get runs alone, gossip may change that before the client has
+the answer, and the report rightly shows the newer value there."""
 
 
 def workload(seed: int, operations: int, *options: str) -> str:
