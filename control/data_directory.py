@@ -70,7 +70,7 @@ class DataDirectory:
         try:
             make_folder(path, sync=True)
             self._identity = path.stat()
-            self._lock = Lock(path / "lock")
+            self._lock = Lock(path / "lock")  # no FolderLock: the master forks, and users may run `flock DIR ./master`
             if not self._lock.acquire():
                 raise StorageError(f"{path}: in use by another master; {IN_USE_REMEDY}")
             if self._is_lock_foreign():

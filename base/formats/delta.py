@@ -15,7 +15,8 @@ No delta refers to another, so each record stays readable if an earlier one is c
 
 Stores of format 1, and traces from the same releases, have two fields: a row for each write, with its clock as a flat
 list; and a context whose cloud lists every counter. Those writes keep their clocks, which cover only one key, and
-include the write's own dot.
+include the write's own dot. They are replayed by timestamp, since neither their clocks nor their dots order them: some
+of those releases accepted late puts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Real processes sync their logs when the table of --fsync in docs/semantics.md says so.
+"""Real processes sync their logs when the table of --fsync in docs/durability.md says so.
 
 tests/storage/test_power_loss.py shows that what has been synced survives.
 """

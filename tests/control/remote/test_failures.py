@@ -1,4 +1,4 @@
-"""Tests of each row in the failure tables of docs/cluster.md: what the user sees, and that nothing is left behind.
+"""Tests of the failures in docs/cluster.md, and of rarer ones: what the user sees, and that nothing is left behind.
 
 Servers 0, 1 and 2 and clients 10, 11 and 12 run on alpha, beta and gamma. Faults hit beta or a shared component.
 `--hosts N` runs every test N times on new hosts, with ssh and with Dask. By default, a selection runs once.

@@ -1,4 +1,4 @@
-# docs/grading.md: Hidden tests, Class lists. docs/writing-tests.md: Settings. docs/testing.md: Options, Your environment.
+# docs/grading.md: Hidden tests, Class lists. docs/writing-tests.md: Settings. docs/testing.md: Your environment.
 # Which scripts a seed gives may differ between releases.
 make -C "$DAADKVS" > log 2>&1 || cat log
 PATH=$DAADKVS:$PATH

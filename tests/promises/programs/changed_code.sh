@@ -1,4 +1,4 @@
-# docs/change-the-store.md: See what the code does; docs/reference.md: Gossip in scripts.
+# docs/change-the-store.md; docs/reference.md: Gossip in scripts.
 mkdir copy
 (cd "$DAADKVS" && cp -r ./*.py base control node "$HOME/copy")
 cat >> copy/model.py <<'END'

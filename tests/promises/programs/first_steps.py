@@ -1,4 +1,4 @@
-"""README.md: tests/commands/. docs/reference.md: `first-steps` and `help clocks`. docs/play.md: the first lesson."""
+"""README.md: tests/commands/. docs/reference.md: `first-steps`. docs/prompt.md: `help clocks`. docs/play.md."""
 
 import os
 import pty

@@ -1,4 +1,4 @@
-# docs/grading.md, and README.md, "Grading"
+# docs/grading.md, docs/writing-tests.md
 mkdir -p lessons handed-in/ann handed-in/bob
 cat > lessons/1-put.txt <<'END'
 #: points = 2

@@ -1,4 +1,4 @@
-# README.md, "Two commands" and "Grading"; docs/python.md, "In your own tests": pip install, and the command daadkvs
+# docs/reference.md: Installing. docs/python.md: In your own tests.
 python -m venv --without-pip ours
 python -c 'import site; print(site.getsitepackages()[0])' > "$(echo ours/lib/python*/site-packages)/what-it-needs.pth"
 # The packages that it needs are there already, so nothing is fetched.

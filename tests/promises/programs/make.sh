@@ -1,4 +1,4 @@
-# README.md, "Two commands" and "See what happened": the targets of make that are cheap, and the ways to start ./master.
+# README.md, docs/reference.md: the targets of make that are cheap, and the ways to start ./master.
 printf 'joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n' > one.txt
 printf 'joinServer 1\njoinClient 6 1\nget 6 k\n' > two.txt
 

@@ -1,4 +1,4 @@
-# README.md, "The commands" and "Options"; docs/semantics.md, "Answers and errors"; docs/history.md, "The file"
+# docs/reference.md: Options. docs/semantics.md: Answers and errors. docs/history.md: File format.
 master=$DAADKVS/master.py
 run() {
     echo "-- master.py $*"

@@ -1,4 +1,4 @@
-# docs/outcomes.md, and README.md, "Every outcome"
+# docs/outcomes.md
 cat > script <<'END'
 joinServer 0
 joinServer 1

@@ -1,4 +1,4 @@
-"""README.md, "A first session" and "The prompt", at a terminal where lines are read without editing (TERM=dumb)."""
+"""README.md, "A first session", and docs/prompt.md, at a terminal where lines are read without editing (TERM=dumb)."""
 
 import os
 import pty

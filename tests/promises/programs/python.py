@@ -1,4 +1,4 @@
-"""docs/python.md, line by line; README.md, "From Python and in notebooks"."""
+"""docs/python.md, line by line."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-# docs/reference.md, "Programs" and "Running scripts": each subcommand and its long options.
+# docs/reference.md: each subcommand and its long options.
 make -C "$DAADKVS" > log 2>&1 || cat log
 PATH=$DAADKVS:$PATH
 

@@ -1,4 +1,4 @@
-# README.md, "Where things are"; docs/performance.md, docs/reliability.md: the programs that look for mistakes and measure,
+# docs/performance.md, docs/reliability.md: the programs that look for bugs and measure,
 # for as short a time as they can. What they count changes with the code; what they say in the end doesn't.
 cd "$DAADKVS"
 mkdir "$HOME/scripts"

@@ -193,13 +193,13 @@ def test_readme_session(tmp_path: Path) -> None:
         assert messages == re.findall("The answer is `(.*?)`", session)
 
 
-PAGE = (ROOT / "docs/reference.md").read_text("utf-8")
+PAGE = (ROOT / "docs/prompt.md").read_text("utf-8")
 SESSIONS = re.findall(r"```console\n\$ \./master(.*?)\n(.*?)```", PAGE, re.S)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("options", "session"), SESSIONS, ids=["why", "versions", "status"])
-def test_reference_sessions(tmp_path: Path, options: str, session: str) -> None:
+def test_documented_sessions(tmp_path: Path, options: str, session: str) -> None:
     """The output is the same, line by line, except for process ids and timestamps."""
     shown = session.splitlines()
     with Terminal(tmp_path, *options.split()) as terminal:
