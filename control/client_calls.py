@@ -57,6 +57,11 @@ class ClientCalls:
             client.connections.remove(server_id)
             self._supervisor.ask_client(client, "break_connection", server_id)
 
+    def shape_connection(self, client: ClientEntry, server_id: int) -> None:
+        """Tell a client that its link to a server has a new shape."""
+        assert self._members.shapes is not None
+        self._supervisor.ask_client(client, *self._members.shapes.client_call(client.id, server_id))
+
     def server_up(self, server: ServerEntry) -> None:
         """Send the new address of a server that has restarted to its clients. This waits for no answer."""
         self._supervisor.notify_clients(server.id, "server_up", server.id, server.address)

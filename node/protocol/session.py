@@ -82,19 +82,19 @@ class Session:
 
         Batches bypass this method.
         """
-        unsatisfied = False
+        has_stale_answers = False
         for server in self.usable:
             try:
                 reply = send(server, key, timestamp)
                 (answer,) = self.receive([key], reply)
                 if answer != Missing.DEPENDENCY.value:
                     return outcome_of(answer, server, reply.has_siblings)
-                unsatisfied = True
+                has_stale_answers = True
             except RefusedError as refusal:
                 return Refusal(f"server {server}: {refusal}")
             except ServerLostError:
                 self.mark(server, False)
-        return StaleAnswers() if unsatisfied else NoUsableServer()
+        return StaleAnswers() if has_stale_answers else NoUsableServer()
 
     # -- session guarantees --------------------------------------------------------------------------------
 
