@@ -10,7 +10,6 @@ This module uses only the standard library, because the Gradescope autograder in
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import re
 import stat
@@ -20,9 +19,9 @@ from itertools import filterfalse, islice
 from pathlib import Path
 
 from base.formats.commands import COMMAND_NAMES
+from base.system.output_file import AnyPath
+from base.system.output_file import open_output as open_output
 from base.system.text import WHITESPACE_PATTERN, LineSplitter, NotTextError, is_blank_or_comment, stripped
-
-AnyPath = str | os.PathLike[str]
 
 SAMPLE_BYTES = 1 << 20
 SAMPLE_LINES = 10
@@ -81,21 +80,6 @@ def check_outputs(
             raise OutputError(f"{path}: the output would overwrite this script")
 
 
-def open_output(path: AnyPath, flags: int) -> int:
-    """Open an output, as an *opener* of `open`. Raises OSError.
-
-    If the shell has opened the file for us, as with `/dev/stdout >> FILE`, this shares that descriptor's position.
-    Opening the file again would empty it.
-    """
-    if identity := _identity(path):
-        for fd in _descriptors():
-            with suppress(OSError):  # such as the descriptor that has listed the others
-                is_writable = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
-                if _identity(fd) == identity and is_writable and os.get_inheritable(fd):
-                    return os.dup(fd)
-    return os.open(path, flags, 0o666)
-
-
 def check_default_report(path: Path) -> None:
     """Raise OutputError if a report that the user didn't name would replace anything but an earlier report."""
     if _identity(path) is not None and _REPORT_MARK not in _sample(path):
@@ -133,13 +117,6 @@ def holds_script(path: AnyPath) -> bool:
     # Histories and the output of --json also name commands in "f", but each of their objects has a "type".
     is_command = [bool(command.match(line)) and not re.match(rb'\{.*"type"', line) for line in sample]
     return bool(sample) and (is_command[0] or 2 * sum(is_command) > len(sample))
-
-
-def _descriptors() -> Iterable[int]:
-    """List the open descriptors, or only stdout and stderr in a sandbox without /dev/fd."""
-    with suppress(OSError):
-        return map(int, os.listdir("/dev/fd"))
-    return 1, 2
 
 
 def _sample(path: AnyPath) -> bytes:

@@ -1,0 +1,136 @@
+"""The one way to write an output file.
+
+A regular file is written as a draft beside it and then renamed, so a write that fails or is killed leaves the earlier
+file. The draft takes that file's mode and group. A file that can't be replaced like this, such as a mount point, is
+overwritten in place. Everything else is a stream, and is simply written to.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import select
+import shutil
+import signal
+import stat
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from base.system.files import write_all
+
+AnyPath = str | os.PathLike[str]
+
+_IRREPLACEABLE = (errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EROFS, errno.EPERM, errno.EINVAL, errno.ENOTSUP)
+"""How a replacement fails for a mount point, in a folder that we can't change, or for a group that we can't give."""
+
+
+def write_file(path: AnyPath, data: bytes, *, append: bool = False) -> None:
+    """Make *data* the content of a file, or *append* it. Follows links. Raises OSError, which names *path*."""
+    try:
+        if append or is_stream(path):
+            _write_stream(path, data, os.O_APPEND if append else os.O_TRUNC)
+        else:
+            _write_regular(Path(os.path.realpath(path)), data)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, os.fspath(path)) from error
+
+
+def is_stream(path: AnyPath) -> bool:
+    """Check whether an output is a pipe, a socket, a device or a descriptor from the shell. Writing it may block."""
+    if not os.path.isfile(path):
+        return os.path.exists(path)
+    is_descriptor = any(full(path).startswith(("/dev/fd/", "/proc/")) for full in (os.path.abspath, os.path.realpath))
+    return is_descriptor or _inherited(path) is not None
+
+
+def open_output(path: AnyPath, flags: int) -> int:
+    """Open an output that is written as a run goes on. Raises OSError.
+
+    If the shell has opened the file for us, as with `/dev/stdout >> FILE`, this shares that descriptor's position.
+    Opening the file again would empty it, and Linux can't open a socket at all.
+    """
+    fd = _inherited(path)
+    return os.open(path, flags, 0o666) if fd is None else os.dup(fd)
+
+
+def _inherited(path: AnyPath) -> int | None:
+    """Return the descriptor that we were given for writing to this regular file or socket, if any."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    for fd in _descriptors() if stat.S_ISREG(status.st_mode) or stat.S_ISSOCK(status.st_mode) else ():
+        with suppress(OSError):  # such as the descriptor that has listed the others
+            is_writable = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
+            if is_writable and os.path.samestat(os.fstat(fd), status) and os.get_inheritable(fd):
+                return fd
+    return None
+
+
+def _descriptors() -> Iterable[int]:
+    """List the open descriptors, or only stdout and stderr in a sandbox without /dev/fd."""
+    with suppress(OSError):
+        return map(int, os.listdir("/dev/fd"))
+    return 1, 2
+
+
+def _write_stream(path: AnyPath, data: bytes, flags: int) -> None:
+    with open(open_output(path, os.O_WRONLY | os.O_CREAT | flags), "wb", buffering=0) as file:
+        rest = memoryview(data)
+        while rest:
+            if (written := file.write(rest)) is None:  # whoever shares the descriptor has made it non-blocking
+                select.select([], [file], [])
+            else:
+                rest = rest[written:]
+
+
+def _write_regular(target: Path, data: bytes) -> None:
+    """Create or replace a file. A signal waits until that is done, so only SIGKILL can leave a draft behind."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        if not os.path.lexists(target):
+            _replace(target, data, None)
+            return
+        with target.open("r+b", buffering=0) as file:  # fails for a file that is write-protected
+            try:
+                _replace(target, data, os.fstat(file.fileno()))
+            except OSError as error:
+                if error.errno not in _IRREPLACEABLE:
+                    raise
+                _overwrite(file.fileno(), data, file.readall())
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def _replace(target: Path, data: bytes, earlier: os.stat_result | None) -> None:
+    draft = target.with_name(f".daadkvs-{os.urandom(6).hex()}.tmp")
+    fd = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if earlier else 0o666)
+    try:
+        with open(fd, "wb", buffering=0):
+            if earlier:
+                if os.fstat(fd).st_gid != earlier.st_gid:
+                    os.fchown(fd, -1, earlier.st_gid)
+                shutil.copystat(target, draft)  # on Linux, also the access control list
+                os.utime(fd)
+                with suppress(OSError):  # only root can give a file away
+                    os.fchown(fd, earlier.st_uid, -1)
+            write_all(fd, data, 0)
+            if earlier:
+                os.fsync(fd)  # or a power failure could leave neither version
+        draft.replace(target)
+    except BaseException:
+        draft.unlink(missing_ok=True)
+        raise
+
+
+def _overwrite(fd: int, data: bytes, earlier: bytes) -> None:
+    """Write over a file's content. If that fails, put the *earlier* content back, which still has its disk space."""
+    try:
+        write_all(fd, data, 0)
+    except OSError:
+        os.ftruncate(fd, len(earlier))
+        write_all(fd, earlier, 0)
+        raise
+    os.ftruncate(fd, len(data))
