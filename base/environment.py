@@ -34,7 +34,7 @@ _OLDEST_VERSIONS = {"rpyc": (5, 2), "msgpack": (1, 0)}
 """Older versions can be imported, but fail in use. pyproject.toml asks for newer ones, which are the tested ones."""
 
 _EXTRAS = (
-    "charset_normalizer",
+    "chardet",
     "cryptography",
     "dask",
     "distributed",

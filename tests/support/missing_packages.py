@@ -13,7 +13,7 @@ import pytest
 
 from base import environment
 
-PACKAGES = (*environment.OPTIONAL, "charset_normalizer", "hypothesis", "jsonschema", "pyte")
+PACKAGES = (*environment.OPTIONAL, "chardet", "hypothesis", "jsonschema", "pyte")
 
 _REASON = "needs the package "
 

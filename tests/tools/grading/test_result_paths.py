@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
+import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 

@@ -1,4 +1,4 @@
-"""Reads a class list.
+"""Reads a class list, or another CSV file that a spreadsheet has saved.
 
 | kind | recognised by the columns |
 |---|---|
@@ -11,22 +11,38 @@ from __future__ import annotations
 
 import csv
 import io
-import math
 import re
 import unicodedata
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from base.system.text import NotTextError, clean, read_file
+from base.system.text import NotTextError, clean, read_file, split_lines
 
 _MAX_BYTES = 16 << 20
 _MAX_ROWS = 100_000
 _MAX_TITLE_ROWS = 20
+_MAX_EXAMPLE_LENGTH = 60
+
+_UNICODE = ("utf-8", "utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
+"""The byte-order mark of UTF-32-LE starts with that of UTF-16-LE, so it must be tried first."""
+
+_CODE_PAGES = {
+    **{f"cp{number}": f"Windows-{number}" for number in (874, *range(1250, 1259))},
+    "cp932": "Shift JIS",
+    "gb18030": "GBK",
+    "cp949": "Windows-949",
+    "big5hkscs": "Big5",
+    "mac-roman": "Mac Roman",
+}
+"""The encodings in which Excel saves "CSV", as chardet calls them and as users do."""
+
+_ADVICE = 'save it as "CSV UTF-8"'
 
 _LOGIN_COLUMNS = ("sis login id", "username", "login", "email address", "email", "sis user id", "id number")
 
@@ -65,20 +81,42 @@ class Student(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Roster:
-    """A class list, with everything that is needed to write it back."""
+class Table:
+    """A CSV file, with everything that is needed to write it back."""
 
     path: Path
-    kind: RosterKind
     rows: list[list[str]]
     header_row: int
     delimiter: str
     raw: bytes
+    encoding: str
 
     @property
     def columns(self) -> list[str]:
         """Return the normalised column headers."""
         return [normalise(cell) for cell in self.rows[self.header_row]]
+
+
+@dataclass(frozen=True)
+class Roster(Table):
+    """A class list."""
+
+    kind: RosterKind
+
+    def encoding_doubt(self) -> str:
+        """Ask the teacher to check the encoding, with an example, or return "" for a list in Unicode."""
+        if self.encoding not in _CODE_PAGES:
+            return ""
+        names = [student.name for student in self.students() if not student.name.isascii()]
+        cells = names or [cell for row in self.rows for cell in row if not cell.isascii()]
+
+        def distinctiveness(cell: str) -> tuple[bool, int]:  # The Latin code pages agree on many letters.
+            in_western = cell.encode(self.encoding, "replace").decode("cp1252", "replace")
+            return in_western != cell, sum(not character.isascii() for character in set(cell))
+
+        example = max(cells, key=distinctiveness, default="")[:_MAX_EXAMPLE_LENGTH]
+        assumption = f"it is not in Unicode, so {_CODE_PAGES[self.encoding]} was assumed"
+        return f"{self.path}: {assumption}, which gives '{example}'; if names are wrong, {_ADVICE}"
 
     def students(self) -> Iterator[Student]:
         """Yield the students, skipping blank rows and Canvas's extra header rows."""
@@ -90,29 +128,42 @@ class Roster:
 
 
 def read_roster(path: Path) -> Roster:
-    """Read a class list in any common encoding and with any common delimiter. Raises RosterError."""
+    """Read a class list. Raises RosterError."""
+    if (table := read_table(path, _kind)) and (kind := _kind(set(table.columns))):
+        return Roster(**vars(table), kind=kind)
+    raise RosterError(
+        f"{path}: it needs columns named submission and name, "
+        "unless it is a Canvas gradebook or a Moodle grading worksheet in English"
+    )
+
+
+def read_table(path: Path, is_header: Callable[[set[str]], object]) -> Table | None:
+    """Read a CSV file in any common encoding and with any common delimiter. Raises RosterError.
+
+    Return None unless *is_header* accepts the normalised cells of one of the first rows.
+    """
     try:
         raw = read_file(path, _MAX_BYTES)
-        text = _decode(raw)
+        encoding = _detect_encoding(raw)
+        text = clean(raw.decode(encoding).encode()).decode()
         if text.count("\n") > _MAX_ROWS:
             raise RosterError(f"{path}: it has more than {_MAX_ROWS:,} lines")
         csv.field_size_limit(_MAX_BYTES)  # A worksheet includes each student's online text.
         for delimiter in ",;\t":
             for number, row in enumerate(islice(_rows(text, delimiter), _MAX_TITLE_ROWS)):
-                if kind := _kind({*map(normalise, row)}):
-                    return Roster(path, kind, _all_rows(text, delimiter), number, delimiter, raw)
+                if is_header({*map(normalise, row)}):
+                    return Table(path, _all_rows(text, delimiter), number, delimiter, raw, encoding)
     except OSError as error:
         raise RosterError(f"{path}: {error.strerror}") from error
     except NotTextError as error:
-        raise RosterError(
-            f"{path}: it is not text in UTF-8, UTF-16 or Windows-1252; export the class list as CSV"
-        ) from error
+        raise RosterError(f"{path}: it is not plain text; {_ADVICE}") from error
+    except UnicodeDecodeError as error:
+        line = len(split_lines(raw[: error.start].decode(encoding).encode()))
+        name = _CODE_PAGES.get(encoding, encoding.upper())
+        raise RosterError(f"{path}: line {line} is not valid {name}; check it, and {_ADVICE}") from error
     except csv.Error as error:
         raise RosterError(f"{path}: it is not valid CSV: {error}") from error
-    raise RosterError(
-        f"{path}: it needs columns named submission and name, "
-        "unless it is a Canvas gradebook or a Moodle grading worksheet in English"
-    )
+    return None
 
 
 def normalise(text: str) -> str:
@@ -120,15 +171,21 @@ def normalise(text: str) -> str:
     return " ".join(unicodedata.normalize("NFKC", text).casefold().split())
 
 
-def _decode(data: bytes) -> str:
-    """Return the clean form of a spreadsheet's text. Raises NotTextError."""
-    from charset_normalizer import from_bytes  # Grading without a class list doesn't need the package.
+def _detect_encoding(data: bytes) -> str:
+    """Return the name of a codec. Raises NotTextError."""
+    for encoding in _UNICODE:
+        if data.startswith("\ufeff".encode(encoding)):
+            return encoding  # even if the rest is damaged
+    with suppress(UnicodeDecodeError):
+        if "\0" not in data.decode()[:2]:  # ASCII in UTF-16 or UTF-32 is valid UTF-8 too.
+            return "utf-8"  # chardet would believe a cell that names another encoding.
+    import chardet  # Grading without a class list doesn't need the package.
 
-    # Names from many languages look like noise to the library, so its scores count for nothing here.
-    matches = from_bytes(data, cp_isolation=["utf_8", "utf_16", "cp1252"], threshold=math.inf)
-    if not matches:
+    candidates = (*_UNICODE, *_CODE_PAGES)
+    found = chardet.detect(data, max_bytes=_MAX_BYTES, compat_names=False, include_encodings=candidates)
+    if not found["encoding"]:
         raise NotTextError
-    return clean(str(min(matches, key=lambda match: match.encoding == "cp1252")).encode()).decode()
+    return found["encoding"]
 
 
 def _rows(text: str, delimiter: str) -> Iterator[list[str]]:

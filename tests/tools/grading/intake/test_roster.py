@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import random
+import re
+from collections.abc import Sequence
 from pathlib import Path
 
-import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
+import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, zipped
 
 from tools.grading.intake.downloads import find_submissions
 from tools.grading.intake.owners import match_students
-from tools.grading.intake.roster import RosterError, read_roster
+from tools.grading.intake.roster import Roster, RosterError, read_roster
 from tools.grading.intake.submissions import Submission
+
+HEADER = "submission,name\r\n"
 
 
 @pytest.fixture
@@ -90,20 +95,62 @@ def test_team_with_two_spellings_needs_attention(tests: Path, tmp_path: Path) ->
     assert stdout.count("1 of 1 points") == stdout.count("AL and al in the class list were taken for one team's") == 2
 
 
+def saved(tmp_path: Path, names: Sequence[str], encoding: str) -> Roster:
+    content = HEADER + "".join(f"s{number},{name}\r\n" for number, name in enumerate(names))
+    return read_roster(hand_in(tmp_path, {"class.csv": content.encode(encoding)}) / "class.csv")
+
+
 @pytest.mark.parametrize(
-    ("names", "encoding"), [(["Иван", "José"], "utf-8"), (["Œ – €", "Ångström ü ö ä ß é è ê ë"], "cp1252")]
+    ("encoding", "title", "names"),
+    [
+        ("cp1250", "Windows-1250", ["José", "Łukasz Wałęsa", "Małgorzata Wójcik"]),
+        ("cp1251", "Windows-1251", ["Иван Петров"]),
+        ("cp1252", "Windows-1252", ["Ann", "José García", "Søren Åberg"]),
+        ("cp1253", "Windows-1253", ["Γιώργος Παπαδόπουλος"]),
+        ("mac_roman", "Mac Roman", ["José García", "François Müller"]),
+        ("gbk", "GBK", ["王伟", "李娜", "张敏", "刘洋"]),
+        ("cp932", "Shift JIS", ["佐藤 さくら", "高橋 健"]),
+        ("cp949", "Windows-949", ["김민준", "이서연"]),
+        ("cp950", "Big5", ["陳志明", "林淑芬", "黃俊傑"]),
+    ],
 )
-def test_names_that_look_like_noise(tmp_path: Path, names: list[str], encoding: str) -> None:
-    content = "submission,name\r\na,{}\r\nb,{}\r\n".format(*names).encode(encoding)
-    assert [name for name, _ in matches(tmp_path, content)] == names
+def test_code_page(tmp_path: Path, encoding: str, title: str, names: list[str]) -> None:
+    roster = saved(tmp_path, names, encoding)
+    assert [student.name for student in roster.students()] == names
+    assert re.search(f"{title} was assumed, which gives '({'|'.join(names)})'.*CSV UTF-8", roster.encoding_doubt())
+
+
+def test_names_are_right_or_in_doubt(tmp_path: Path) -> None:
+    rng = random.Random(0)
+    letters = "".join(map(chr, [*range(0xC0, 0x17F), *range(0x410, 0x450), *range(0x4E00, 0x4E80)]))
+    for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1250", "cp1252", "cp850", "koi8_r", "gbk") * 10:
+        alphabet = letters.encode(encoding, "ignore").decode(encoding)
+        names = ["An" + "".join(rng.choices(alphabet, k=4)) + "n" for _ in range(rng.randint(1, 4))]
+        roster = saved(tmp_path, names, encoding)
+        read = [student.name for student in roster.students()]
+        if encoding.startswith("utf"):
+            assert (read, roster.encoding_doubt()) == (names, "")
+        else:
+            assert any(f"'{name}'" in roster.encoding_doubt() for name in read)
+
+
+@pytest.mark.parametrize("cell", ["# coding: cp1252", "<meta charset=windows-1251>", "Ann\x01\x02\x03"])
+def test_valid_utf8_is_utf8(tmp_path: Path, cell: str) -> None:
+    roster = saved(tmp_path, [cell, "José"], "utf-8")
+    assert ([student.name for student in roster.students()], roster.encoding_doubt()) == ([cell, "José"], "")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le"])
+def test_no_byte_order_mark(tmp_path: Path, encoding: str) -> None:
+    assert [student.name for student in saved(tmp_path, ["Ann"], encoding).students()] == ["Ann"]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
 @pytest.mark.parametrize("delimiter", ",;\t")
 def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> None:
-    text = "Distributed systems, spring\r\n\r\nid| Name |SUBMISSION\r\n||\r\n1|Zoë Š|zoe\r\n\r\n2|Eve\r\n"
+    text = "Distributed systems, spring\r\n\r\nid| Name |SUBMISSION\r\n||\r\n1|Søren Åberg|zoe\r\n\r\n2|Eve\r\n"
     content = text.replace("|", delimiter).encode(encoding)
-    assert matches(tmp_path, content, Submission("zoe")) == [("Zoë Š", 0), ("Eve", None)]
+    assert matches(tmp_path, content, Submission("zoe")) == [("Søren Åberg", 0), ("Eve", None)]
 
 
 @pytest.mark.parametrize(
@@ -188,11 +235,15 @@ def test_long_cell(tmp_path: Path) -> None:
     ("content", "message"),
     [
         ("login,student\nann,Ann\n", "needs columns named submission and name"),
-        (zipped({"xl/workbook.xml": ""}), "export the class list as CSV"),
+        (zipped({"xl/workbook.xml": ""}), 'not plain text; save it as "CSV UTF-8"'),
         ('submission,name\nann,"Ann\nbob,Bob\n', "a quotation mark in row 2 is never closed"),
         ("submission,name\n" + "a,b\n" * 100_000, "more than 100,000 lines"),
+        (HEADER.encode("utf-8-sig") + "zoe,Zoë Roy\r\n".encode("cp1252"), "line 2 is not valid UTF-8;"),
+        (f"{HEADER}ann,Ann\r\n".encode("utf-16") + b"\n", "line 3 is not valid UTF-16-LE;"),
+        (HEADER.encode("utf-32")[:-1], "not valid UTF-32-LE;"),
+        (f"{HEADER}jose,José\r\nzoe,Zoë".encode()[:-1], "line 3 is not valid UTF-8;"),
     ],
-    ids=["columns", "xlsx", "open quote", "many rows"],
+    ids=["columns", "xlsx", "open quote", "many rows", "mixed", "appended byte", "cut UTF-32", "cut UTF-8"],
 )
 def test_unusable_list(tmp_path: Path, content: str | bytes, message: str) -> None:
     with pytest.raises(RosterError, match=message):
