@@ -343,8 +343,8 @@ past_of = attrgetter("past")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")
 """The sort key of last-writer-wins: the timestamp, and then the dot.
 
-Servers pick the winner with this, and sessions check it with `is_older`. Both hold the rule of last-writer-wins, so
-change them together. Changing only the order of siblings gives ERR_DEP after `stabilize`.
+This is the whole conflict rule: servers pick the winner among siblings with it, and sessions check that with
+`is_older`. Any other key must also rank a write above those that happened before it.
 """
 
 
@@ -357,16 +357,12 @@ def happened_before(version: Versioned, other: Versioned) -> bool:
 
 
 def is_older(version: Versioned, other: Versioned) -> bool:
-    """Return whether a write is older than the *other*: it happened before it, or is concurrent and loses to it.
-
-    This and `rank` both hold the rule of last-writer-wins, so change them together. If they disagree, a session rejects
-    the servers' winner, and gets ERR_DEP after `stabilize`.
-    """
+    """Return whether a write is older than the *other*: it happened before it, or is concurrent and loses to it."""
     if version.timestamp == other.timestamp:  # the same put, perhaps stored by two servers during a fail-over
         return False
     if happened_before(other, version):
         return False
-    return happened_before(version, other) or version.timestamp < other.timestamp
+    return happened_before(version, other) or rank(version) < rank(other)
 
 
 class CausalOrder:
