@@ -9,9 +9,10 @@ import msgpack
 
 from base.diagnostics import tracing
 from base.formats.limits import BATCH_TIMEOUTS
-from base.formats.messages import ServerLoss, losses_from_wire
+from base.formats.messages import ServerLoss, WireLosses, losses_from_wire
 from base.formats.wal import StorageError
 from base.rpc import transport
+from base.rpc.stubs import CLIENT, SERVER, Call
 from control import trace_events
 from control.concurrent_calls import CallResults, await_answers, send
 from control.discarded_batches import DiscardedBatches
@@ -21,6 +22,8 @@ from control.membership import Membership, State
 from control.settings import Settings
 from control.supervisor import Supervisor
 from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route
+
+_ClientAnswer = tuple[bytes | None, WireLosses]
 
 
 class Batches:
@@ -117,14 +120,15 @@ class BatchCalls:
         self._members = members
         self._supervisor = supervisor
         self._discarded = discarded
-        self._pending: dict[int, transport.Pending | transport.CallError] = {}
-        self._results: CallResults | None = None
+        self._pending: dict[int, transport.Pending[_ClientAnswer] | transport.CallError] = {}
+        self._results: CallResults[_ClientAnswer] | None = None
         self._is_committed = False
 
     def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
         remote = self._members.clients[client_id].remote
         assert remote is not None
-        self._pending |= send({client_id: (remote, "prepare_batch", batch_id, members, keys, payload)})
+        call = Call(CLIENT.exposed_prepare_batch, batch_id, members, keys, payload)
+        self._pending |= send({client_id: (remote, call)})
 
     def wait(self, client_id: int) -> MemberAnswer | None:
         timeout = BATCH_TIMEOUTS * self._settings.timeout
@@ -143,12 +147,12 @@ class BatchCalls:
 
     def commit(self, server_ids: Collection[int], batch_id: int) -> None:
         self._is_committed = True  # every log has its part, so it no longer matters how far these calls get
-        self._ask_servers(server_ids, "commit_batch", batch_id)
+        self._ask_servers(server_ids, Call(SERVER.exposed_commit_batch, batch_id))
 
     def discard(self, server_ids: Collection[int], batch_id: int) -> Collection[int]:
-        return self._ask_servers(server_ids, "discard_batch", batch_id)
+        return self._ask_servers(server_ids, Call(SERVER.exposed_discard_batch, batch_id))
 
-    def _ask_servers(self, server_ids: Collection[int], *call: str | int) -> Collection[int]:
+    def _ask_servers(self, server_ids: Collection[int], call: Call[None]) -> Collection[int]:
         """Make one call on each server. Kill and return those that don't answer."""
         answers, failures = self._supervisor.try_servers(dict.fromkeys(server_ids, call))
         self._supervisor.kill_failed(failures)
@@ -183,4 +187,4 @@ class BatchCalls:
         remote = self._members.clients[client_id].remote
         assert remote is not None
         with suppress(transport.CallError):  # the client has died, and its session with it
-            remote.notify("undo_batch")
+            remote.notify(Call(CLIENT.exposed_undo_batch))

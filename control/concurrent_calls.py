@@ -4,23 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, NamedTuple
+from typing import Generic, NamedTuple, TypeVar
 
 from base.rpc import transport
 from base.rpc.fair_deadline import CallDeadline
+from base.rpc.stubs import Call
 from base.system.deadline import Deadline
 
-Call = tuple[transport.Remote, str, *tuple[Any, ...]]
-"""A connection, a method name and the arguments."""
+_R = TypeVar("_R")
 
-PendingCalls = Mapping[int, transport.Pending | transport.CallError]
+Calls = Mapping[int, tuple[transport.Remote, Call[_R]]]
+"""By id: a connection, and the call to send over it."""
+
+PendingCalls = Mapping[int, transport.Pending[_R] | transport.CallError]
 """By id: the call in flight, or the reason why it couldn't be sent."""
 
 
-class CallResults(NamedTuple):
+class CallResults(NamedTuple, Generic[_R]):
     """The results of calls, by server or client id. Each id is in exactly one of these collections."""
 
-    answers: dict[int, Any]
+    answers: dict[int, _R]
     unresponsive: set[int]
     """Those that missed the deadline. Their calls can be awaited again."""
     failures: dict[int, transport.CallError]
@@ -28,23 +31,23 @@ class CallResults(NamedTuple):
     """Those whose calls were sent, but not waited for because of Ctrl-C."""
 
 
-def send(calls: Mapping[int, Call]) -> PendingCalls:
+def send(calls: Calls[_R]) -> PendingCalls[_R]:
     """Send all these calls, without waiting for answers."""
-    sent: dict[int, transport.Pending | transport.CallError] = {}
-    for node_id, (remote, name, *args) in calls.items():
+    sent: dict[int, transport.Pending[_R] | transport.CallError] = {}
+    for node_id, (remote, call) in calls.items():
         try:
-            sent[node_id] = remote.send(name, *args)
+            sent[node_id] = remote.send(call)
         except transport.CallError as failure:
             sent[node_id] = failure
     return sent
 
 
-def send_if_room(calls: Mapping[int, Call]) -> PendingCalls:
+def send_if_room(calls: Calls[_R]) -> PendingCalls[_R]:
     """Send calls as `send` does, but skip the processes that have left so many unread that sending could block."""
     return send({node_id: call for node_id, call in calls.items() if call[0].has_room})
 
 
-def gather(calls: PendingCalls, deadline: Deadline) -> CallResults:
+def gather(calls: PendingCalls[_R], deadline: Deadline) -> CallResults[_R]:
     """Collect the answers that arrive before one shared deadline. Failures are returned, not raised.
 
     One slow process can use up the time of all, so nobody may be killed for missing it: see `await_answers`.
@@ -57,8 +60,8 @@ def gather(calls: PendingCalls, deadline: Deadline) -> CallResults:
 
 
 def await_answers(
-    calls: PendingCalls, seconds: float, depends_on: Callable[[int], list[int]] = lambda _: []
-) -> CallResults:
+    calls: PendingCalls[_R], seconds: float, depends_on: Callable[[int], list[int]] = lambda _: []
+) -> CallResults[_R]:
     """Give each process a `CallDeadline` of its own. They run concurrently. Failures are returned, not raised.
 
     *depends_on* maps an id to any further processes that its answer needs.
@@ -93,7 +96,7 @@ def await_answers(
     return results
 
 
-def _split(calls: PendingCalls) -> tuple[CallResults, dict[int, transport.Pending]]:
+def _split(calls: PendingCalls[_R]) -> tuple[CallResults[_R], dict[int, transport.Pending[_R]]]:
     """Return results that hold the calls that couldn't be sent, and the other calls."""
     failures = {node_id: call for node_id, call in calls.items() if isinstance(call, transport.CallError)}
     in_flight = {node_id: call for node_id, call in calls.items() if isinstance(call, transport.Pending)}
@@ -101,7 +104,7 @@ def _split(calls: PendingCalls) -> tuple[CallResults, dict[int, transport.Pendin
 
 
 @contextmanager
-def _recording_failure(results: CallResults, node_id: int) -> Iterator[None]:
+def _recording_failure(results: CallResults[_R], node_id: int) -> Iterator[None]:
     try:
         yield
     except transport.UnresponsiveError:

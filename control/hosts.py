@@ -14,7 +14,7 @@ from base.diagnostics import module_output
 from base.formats.limits import EXIT_TIMEOUT_SECONDS
 from base.formats.store_folder import cut_batch, folder_of, holds_store
 from base.processes.run_directory import RunDirectory, check_length
-from base.processes.spawner import ForkServer, Roles
+from base.processes.spawner import ForkServer, RoleName, Roles
 from base.rpc import transport
 from control.language.grammar import CommandError
 
@@ -38,7 +38,7 @@ class Host(Protocol):
     def is_lost(self) -> bool:
         """Whether the host has become unreachable. All its processes are then considered dead."""
 
-    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+    def start(self, role: RoleName, node_id: int, name: str) -> tuple[int, str]:
         """Start a "watchdog" or a "client" and return its pid and address.
 
         *name* must be unique in the run. Raises CallError or CallInterruptedError, leaving no process behind.
@@ -123,7 +123,7 @@ class LocalHost:
             self.end()
             raise
 
-    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+    def start(self, role: RoleName, node_id: int, name: str) -> tuple[int, str]:
         return self._fork_server.start(role, node_id, name)
 
     def new_address(self, name: str) -> str:

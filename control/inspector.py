@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from base.formats.limits import MAX_VALUE, PROBE_SECONDS
 from base.formats.messages import EMPTY_CONTEXT, ServerChanges, SessionState, unpack_brief, unpack_context
 from base.rpc import transport
+from base.rpc.stubs import CLIENT, SERVER, Call
 from base.system.deadline import Deadline
 from control.concurrent_calls import gather, send_if_room
 from control.language.grammar import CommandError
@@ -29,8 +30,11 @@ class Inspector:
         A server that does not answer within `PROBE_SECONDS`, or before Ctrl-C, is left out but not killed.
         """
         self._supervisor.report_deaths_promptly()
-        packed, reachable = self._supervisor.ask_skipping_slow(("context", b""), ("reachable",))
-        links = self._members.links
+        supervisor, links, deadline = self._supervisor, self._members.links, Deadline(PROBE_SECONDS)
+        context_queries = supervisor.send_queries(dict.fromkeys(links, Call(SERVER.exposed_context, b"")))
+        reachable_queries = supervisor.send_queries(dict.fromkeys(links, Call(SERVER.exposed_reachable)))
+        packed = supervisor.await_queries(context_queries, deadline)
+        reachable = supervisor.await_queries(reachable_queries, deadline)
         return self.overview()._replace(
             contexts={server_id: unpack_context(context) for server_id, context in packed.items()},
             # A server may not have heard of its newer neighbours yet, but it can reach them.
@@ -44,11 +48,11 @@ class Inspector:
 
         Return None instead if a reply is malformed. The next command will report that server.
         """
+        winner = Call(SERVER.exposed_winner, key)
         try:
-            (winners,) = self._supervisor.ask_skipping_slow(("winner", key))
+            return self._supervisor.ask_skipping_slow(dict.fromkeys(self._members.links, winner))
         except transport.CallError:
             return None
-        return winners
 
     def sessions(
         self, keys: Mapping[int, tuple[bytes, ...] | None], seconds: float = PROBE_SECONDS
@@ -59,7 +63,7 @@ class Inspector:
         """
         clients = [client for client in self._members.clients.values() if client.id in keys]
         sent = send_if_room(
-            {client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote}
+            {one.id: (one.remote, Call(CLIENT.exposed_versions, keys[one.id])) for one in clients if one.remote}
         )
         answers = gather(sent, Deadline(seconds)).answers
         return {client_id: SessionState.unpack(packed) for client_id, packed in answers.items()}
@@ -71,15 +75,15 @@ class Inspector:
 
         A server that takes more than *seconds* for any chunk is left out, and is not killed.
         """
-        calls = {server_id: ("changes_since", context, max_value_bytes, key) for server_id, context in known.items()}
-        (answers,) = self._supervisor.ask_skipping_slow(calls, seconds=seconds)
+        calls = {one: Call(SERVER.exposed_changes_since, known[one], max_value_bytes, key) for one in known}
+        answers = self._supervisor.ask_skipping_slow(calls, seconds)
         found = {
             server_id: ServerChanges(context, VectorClock.unpack(clock), unpack_brief(chunk))
             for server_id, (context, clock, chunk) in answers.items()
         }
         more = {server_id for server_id, changes in found.items() if changes.siblings}
         while more:
-            (chunks,) = self._supervisor.ask_skipping_slow(dict.fromkeys(more, ("next_chunk",)), seconds=seconds)
+            chunks = self._supervisor.ask_skipping_slow(dict.fromkeys(more, Call(SERVER.exposed_next_chunk)), seconds)
             for server_id in more - chunks.keys():
                 del found[server_id]  # it timed out; the next call fetches all of this again
             more = {server_id for server_id, chunk in chunks.items() if chunk}

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing, suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypeVar
 
 from base.rpc import transport
+from base.rpc.stubs import SERVER, Call
 from control.concurrent_calls import await_answers, send
 from control.membership import ServerEntry
+
+_R = TypeVar("_R")
 
 MAX_PARALLEL_HANDSHAKES = 8
 """A connection to another host begins with a TLS handshake, for which a frozen server uses up the whole timeout."""
@@ -44,8 +47,8 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
             failures[server.id] = failure
         tried.add(server.id)
 
-    def ask(server_ids: Iterable[int], name: str, timeout: float) -> dict[int, Any]:
-        results = await_answers(send({server_id: (remotes[server_id], name) for server_id in server_ids}), timeout)
+    def ask(server_ids: Iterable[int], call: Call[_R], timeout: float) -> dict[int, _R]:
+        results = await_answers(send({server_id: (remotes[server_id], call) for server_id in server_ids}), timeout)
         if results.interrupted:
             raise transport.CallInterruptedError
         failures.update(results.failures)
@@ -61,8 +64,8 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
         for server in servers:
             if server.id not in tried:
                 connect(server)
-        is_writing = ask(remotes, "ping", seconds)
+        is_writing = ask(remotes, Call(SERVER.exposed_ping), seconds)
         writers = {server_id for server_id in is_writing if is_writing[server_id]}
-        steps = ask(is_writing.keys() - writers, "await_progress", seconds)
-        steps |= ask(writers, "await_progress", max(seconds, disk_seconds))
+        steps = ask(is_writing.keys() - writers, Call(SERVER.exposed_await_progress), seconds)
+        steps |= ask(writers, Call(SERVER.exposed_await_progress), max(seconds, disk_seconds))
     return {one.id: ProbeResult(failures.get(one.id), one.id in writers, steps.get(one.id)) for one in servers}

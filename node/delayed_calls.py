@@ -17,12 +17,15 @@ import select
 import time
 from collections.abc import Callable, Collection, Generator, Iterator
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypeVar
 
 from base.diagnostics import tracing
 from base.rpc import transport
+from base.rpc.stubs import Call
 from node.protocol.peer import Exchange
 from node.protocol.shaping import Delivery, LinkChannel, LinkChannels
+
+_R = TypeVar("_R")
 
 Send = Callable[[LinkChannel, int], Delivery]
 """Decides the delivery of a message that is sent now, given how often it was lost before (`LinkChannel.send`)."""
@@ -40,15 +43,16 @@ def call(
     channels: LinkChannels,
     send: Send,
     callee: str,
-    name: str,
-    *args: Any,
+    request: Call[_R],
+    *,
     retransmit: bool,
-) -> Generator[float, None, Any]:
-    """Call the method *name* over a shaped link: yield resume times, and return the answer.
+) -> Generator[float, None, _R]:
+    """Make a call over a shaped link: yield resume times, and return the answer.
 
     *connect* is called when the request is due. Without *retransmit*, a lost message fails the call. *callee* names the
     peer in the trace. Raises as `Pending.wait` does; UnreachableError means that the call didn't run.
     """
+    name = request[0]
     stamp = tracing.stamp("call", name) if tracing.on else None
     try:
         yield from _transmit(channels.calls, send, retransmit, partial(_trace, "call", name, callee, stamp))
@@ -56,7 +60,7 @@ def call(
         raise
     except transport.CallError as failure:
         raise transport.UnreachableError(str(failure)) from failure
-    pending = connect().send(name, *args, stamp=stamp)
+    pending = connect().send(request, stamp)
     answer = pending.receive()
     yield from _transmit(channels.answers, send, retransmit, partial(_trace, "answer", name, callee, pending.stamp))
     pending.arrived()
@@ -87,7 +91,7 @@ def _trace(direction: str, name: str, callee: str, stamp: tracing.Stamp | None, 
 # -- one at a time -----------------------------------------------------------------------------------------
 
 
-def run_to_completion(steps: Generator[float, None, Any], connection_fd: int, cancel_fd: int) -> Any:
+def run_to_completion(steps: Generator[float, None, _R], connection_fd: int, cancel_fd: int) -> _R:
     """Run a delayed call to completion and return its answer.
 
     The call fails if the peer closes *connection_fd*. Raises CallCancelledError if *cancel_fd* becomes readable.
@@ -109,7 +113,8 @@ def run_to_completion(steps: Generator[float, None, Any], connection_fd: int, ca
                 time.sleep(max(0.0, due - time.monotonic()))  # less than a millisecond, the unit of poll
                 due = next(steps)
     except StopIteration as end:
-        return end.value
+        answer: _R = end.value
+        return answer
 
 
 # -- many at a time ----------------------------------------------------------------------------------------

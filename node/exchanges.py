@@ -23,13 +23,14 @@ import math
 import threading
 import time
 from collections.abc import Callable, Container, Generator, Iterable
-from typing import Any
+from typing import TypeVar
 
 import msgpack
 
 from base.diagnostics import debugging, module_output, tracing
 from base.formats.messages import PullProgress
 from base.rpc import transport
+from base.rpc.stubs import SERVER, Call
 from node import delayed_calls
 from node.delayed_calls import AT_ONCE, CallScheduler
 from node.protocol.gossip_loop import GossipLoop
@@ -37,6 +38,8 @@ from node.protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, Gos
 from node.protocol.shaping import Delivery, LinkChannel
 from router import FEW_NEIGHBOURS
 from vector_clock import VectorClock
+
+_R = TypeVar("_R")
 
 MAX_IDLE_CONNECTIONS = FEW_NEIGHBOURS
 """The most connections that a server keeps open between gossip rounds."""
@@ -55,7 +58,7 @@ class ConnectionPool:
         self._send = send
         self._remotes: dict[int, tuple[Link, transport.Remote]] = {}
 
-    def call(self, neighbour: int, link: Link, retransmit: bool, name: str, *args: Any) -> Generator[float, None, Any]:
+    def call(self, neighbour: int, link: Link, retransmit: bool, call: Call[_R]) -> Generator[float, None, _R]:
         """Call a neighbour's method and return the result. Raises CallError.
 
         On a shaped link, this generator yields the times at which to resume it, and resends lost messages if
@@ -63,13 +66,13 @@ class ConnectionPool:
         """
         try:
             if link.channels is None:
-                return self._remote(neighbour, link).call(name, *args)
+                return self._remote(neighbour, link).call(call)
 
             def connect() -> transport.Remote:
                 return self._remote(neighbour, link)
 
             callee = f"server {neighbour}"
-            steps = delayed_calls.call(connect, link.channels, self._send, callee, name, *args, retransmit=retransmit)
+            steps = delayed_calls.call(connect, link.channels, self._send, callee, call, retransmit=retransmit)
             return (yield from steps)
         except transport.CallError:
             cached = self._remotes.get(neighbour)
@@ -168,7 +171,8 @@ class Exchanges:
             with self._lock:
                 self._wait_for_batch()
                 request = exchange.request()
-            packed = yield from pool.call(exchange.neighbour, exchange.link, retransmit, "pull", msgpack.packb(request))
+            pull = Call(SERVER.exposed_pull, msgpack.packb(request))
+            packed = yield from pool.call(exchange.neighbour, exchange.link, retransmit, pull)
             try:
                 answer = None if packed is None else GossipAnswer.from_bytes(packed)
             except (TypeError, ValueError) as error:

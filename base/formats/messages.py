@@ -343,7 +343,7 @@ def outcome_to_wire(outcome: OperationOutcome) -> tuple[Any, ...]:
     return (_NAMES[type(outcome)], *outcome)
 
 
-def outcome_from_wire(wire: list[Any]) -> OperationOutcome:
+def outcome_from_wire(wire: Sequence[Any]) -> OperationOutcome:
     """Decode the result of `outcome_to_wire`."""
     return _TYPES[wire[0]](*wire[1:])
 

@@ -83,8 +83,8 @@ def fork(
 
 def fork_listening(
     name: str, run_directory: str, address: str, keep: Iterable[int], main: Callable[[transport.Listener], object]
-) -> tuple[int, str] | str:
-    """Fork a process that runs *main* with a listener. Return its id and address, or an error message.
+) -> tuple[int, str]:
+    """Fork a process that runs *main* with a listener. Return its id and address. Raises ResourceLimitError.
 
     If the child fails before accepting a connection, it sends the reason to its first caller.
     """
@@ -101,7 +101,7 @@ def fork_listening(
     except (OSError, MemoryError) as error:
         if listener is not None:
             transport.discard(address)
-        return f"can't start a process: {transport.describe_error(error)}"
+        raise transport.ResourceLimitError(f"can't start a process: {transport.describe_error(error)}") from error
     finally:
         if listener is not None:
             listener.close()

@@ -35,6 +35,7 @@ from base.formats.limits import DYING_SECONDS, END_TIMEOUT_SECONDS, PROBE_SECOND
 from base.processes.forking import exit_signal_of, fork, fork_listening, inherit
 from base.rpc import transport
 from base.rpc.fair_deadline import FairDeadline
+from base.rpc.stubs import Call, stub
 from base.system import process_table
 from base.system.deadline import Deadline
 from base.system.descriptors import raise_descriptor_limit
@@ -48,11 +49,12 @@ THREAD_STACK_BYTES = 8 << 20
 REAP_LIMIT = 16
 """How many children are checked for having exited at each start."""
 
+RoleName = Literal["watchdog", "client"]
+
 Role = Callable[[transport.Listener, int, str], object]
 """The main function of a forked process. It takes a listener, its id and the run directory."""
 
-Roles = Mapping[str, Role]
-"""By name: "watchdog" and "client"."""
+Roles = Mapping[RoleName, Role]
 
 
 class ForkService(transport.Service):
@@ -68,8 +70,8 @@ class ForkService(transport.Service):
         self._exit_signals: dict[int, int] = {}
         """The signal that killed each reaped child, or 0, by process id."""
 
-    def exposed_start(self, role: Literal["watchdog", "client"], node_id: int, name: str) -> tuple[int, str] | str:
-        """Start a process under a *name* unique in the run. Return its id and address, or an error message."""
+    def exposed_start(self, role: RoleName, node_id: int, name: str) -> tuple[int, str]:
+        """Start a process under a *name* unique in the run. Return its id and address. Raises ResourceLimitError."""
         self._reap()
         started = fork_listening(
             f"{role} {node_id}",
@@ -78,9 +80,8 @@ class ForkService(transport.Service):
             (),
             lambda listener: self._roles[role](listener, node_id, self._run_directory),
         )
-        if not isinstance(started, str):
-            self._children[name] = started
-            self._exit_signals.pop(started[0], None)
+        self._children[name] = started
+        self._exit_signals.pop(started[0], None)
         return started
 
     def exposed_abandon(self, name: str) -> None:
@@ -166,9 +167,11 @@ def _main(
 
 # -- the master's end --------------------------------------------------------------------------------------
 
+_FORK_SERVICE: ForkService = stub()
+
 
 def start(
-    remote: transport.Remote, service_name: str, role: str, node_id: int, name: str, advice: str = ""
+    remote: transport.Remote, service_name: str, role: RoleName, node_id: int, name: str, advice: str = ""
 ) -> tuple[int, str]:
     """Ask a `ForkService` to start a watchdog or client, and return its process id and address.
 
@@ -176,10 +179,10 @@ def start(
     CallError or CallInterruptedError; a process that still starts after that is killed at once.
     """
     try:
-        started = remote.call("start", role, node_id, name)
+        return remote.call(Call(_FORK_SERVICE.exposed_start, role, node_id, name))
     except (transport.CallInterruptedError, transport.UnresponsiveError) as error:
         try:
-            remote.notify("abandon", name)
+            remote.notify(Call(_FORK_SERVICE.exposed_abandon, name))
         except transport.CallError:
             pass  # the service is gone, and so are its children
         if isinstance(error, transport.UnresponsiveError):
@@ -191,16 +194,12 @@ def start(
         raise
     except transport.CallError as failure:
         raise transport.CallError(f"{service_name} is gone{advice}") from failure
-    if isinstance(started, str):
-        raise transport.ResourceLimitError(started)
-    pid, address = started
-    return pid, address
 
 
 def exit_signal(remote: transport.Remote, pid: int) -> int:
     """Ask a `ForkService` which signal has killed its child. Return 0 if none has, or the service doesn't answer."""
     try:
-        return int(remote.call("exit_signal", pid, timeout=PROBE_SECONDS))
+        return remote.call(Call(_FORK_SERVICE.exposed_exit_signal, pid), PROBE_SECONDS)
     except (transport.CallError, transport.CallInterruptedError):
         return 0
 
@@ -253,7 +252,7 @@ class ForkServer:
         self._remote.awaited = lambda: [self.pid]
         self._was_used = False
 
-    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+    def start(self, role: RoleName, node_id: int, name: str) -> tuple[int, str]:
         """Start a watchdog or client; see the function `start`."""
         self._was_used = True
         return start(self._remote, "the fork server", role, node_id, name, "; restart Daadkvs")

@@ -16,6 +16,7 @@ from typing import Any
 
 from base.formats.limits import PROBE_SECONDS
 from base.rpc.connection import ResultSlot
+from base.rpc.stubs import SERVER, Call
 from base.rpc.transport import CallError, Remote, ResourceLimitError, UnresponsiveError
 from base.system.deadline import TimeBudget
 
@@ -66,8 +67,8 @@ class ProbingRemote(Remote):
         """Check that the server answers on a new connection and isn't stuck."""
         try:
             with closing(Remote(self._address, ping_timeout)) as probe:
-                probe.call("ping")
-                probe.send("await_progress").wait(deadline)
+                probe.call(Call(SERVER.exposed_ping))
+                probe.send(Call(SERVER.exposed_await_progress)).wait(deadline)
                 return True
         except CallError as failure:
             return isinstance(failure, ResourceLimitError)

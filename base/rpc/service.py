@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import rpyc
 
@@ -13,8 +13,13 @@ from base.rpc.errors import MAX_ERROR_TEXT
 
 _is_stamp = validation.checker(tracing.Stamp)
 
+if TYPE_CHECKING:
+    _Base = object  # RPyC has no types, so mypy would accept any attribute of a subclass
+else:
+    _Base = rpyc.Service
 
-class Service(rpyc.Service):  # type: ignore[misc]
+
+class Service(_Base):
     """The base class of RPC services. Peers can call the methods whose names start with `exposed_`.
 
     Arguments are checked against the method's annotations, if it has any, which `validation.checker` must understand.

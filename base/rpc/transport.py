@@ -19,7 +19,7 @@ import socket
 import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import Any, NoReturn
+from typing import Any, Generic, NoReturn, TypeVar
 
 from base.diagnostics import debugging, module_output, tracing
 from base.rpc.addresses import (
@@ -52,6 +52,7 @@ from base.rpc.interrupts import (
 from base.rpc.listener import Listener
 from base.rpc.service import Service
 from base.rpc.stream import HANGUP, MAX_MESSAGE, StalledError
+from base.rpc.stubs import Call
 from base.system.deadline import TimeBudget
 
 __all__ = [  # re-exported, so that other layers need only this module
@@ -169,7 +170,10 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
 # -- calling -----------------------------------------------------------------------------------------------
 
 
-class Pending:
+_R = TypeVar("_R")
+
+
+class Pending(Generic[_R]):
     """A call in flight."""
 
     def __init__(self, remote: Remote, reply: ResultSlot, name: str, traced: bool) -> None:
@@ -180,7 +184,7 @@ class Pending:
         self.stamp: tracing.Stamp | None = None
         """The stamp that came with the answer, in a traced run."""
 
-    def wait(self, timeout: float | TimeBudget | None = None) -> Any:
+    def wait(self, timeout: float | TimeBudget | None = None) -> _R:
         """Wait for the answer, by default for the connection's timeout. Raises CallError, CallInterruptedError.
 
         After a timeout or an interrupt, the caller may wait again.
@@ -189,13 +193,13 @@ class Pending:
         self.arrived()
         return answer
 
-    def receive(self, timeout: float | TimeBudget | None = None) -> Any:
+    def receive(self, timeout: float | TimeBudget | None = None) -> _R:
         """Wait like `wait`, but leave it to the caller to call `arrived` after a simulated delay."""
         if not isinstance(timeout, TimeBudget):
             timeout = self.remote.new_deadline(timeout)
-        answer = self.remote.wait_for(self._reply, timeout)
-        if self._traced:
-            self.stamp, answer = answer
+        reply = self.remote.wait_for(self._reply, timeout)
+        answer: _R
+        self.stamp, answer = reply if self._traced else (None, reply)
         return answer
 
     def poll(self, seconds: float) -> bool:
@@ -244,15 +248,16 @@ class Remote:
         """Return a deadline for the peer, by default with the connection's timeout."""
         return CallDeadline(self.timeout if seconds is None else seconds, self.awaited)
 
-    def call(self, name: str, *args: Any, timeout: float | None = None) -> Any:
-        """Call the peer's exposed method *name*, and wait for the answer as `Pending.wait` does."""
-        return self.send(name, *args).wait(timeout)
+    def call(self, call: Call[_R], timeout: float | None = None) -> _R:
+        """Send a call, and wait for the answer as `Pending.wait` does."""
+        return self.send(call).wait(timeout)
 
-    def send(self, name: str, *args: Any, stamp: tracing.Stamp | None = None) -> Pending:
+    def send(self, call: Call[_R], stamp: tracing.Stamp | None = None) -> Pending[_R]:
         """Send a call without waiting for its answer. Blocks only if the socket's buffer is full. Raises CallError.
 
         *stamp* is the trace stamp of a call that started earlier and was delayed.
         """
+        name, args = call[0], call[1:]
         traced = self._traced and tracing.on
         passed = (stamp or tracing.stamp("call", name), *args) if traced else args
         try:
@@ -261,13 +266,13 @@ class Remote:
             raise self._close_with_error(self._drain() or error) from error
         return Pending(self, reply, name, traced)
 
-    def notify(self, name: str, *args: Any) -> None:
+    def notify(self, call: Call[object]) -> None:
         """Send a call whose answer will be ignored. Raises CallError.
 
         Earlier answers are read first. Left unread, they would eventually block the peer.
         """
         self.read_answers()
-        self.send(name, *args)
+        self.send(call)
 
     def read_answers(self) -> None:
         """Read the answers that have already arrived. Raises CallError."""

@@ -16,16 +16,22 @@ import time
 import weakref
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from base.formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
 from base.formats.store_folder import folder_of
 from base.formats.wal import StorageError
-from base.processes.spawner import exit_signal, start
+from base.processes.spawner import RoleName, exit_signal, start
 from base.rpc import tls, transport
+from base.rpc.stubs import Call, stub
 from base.system.deadline import Deadline
 from control.remote.backend import Backend, HostInfo
 from control.remote.bootstrap import EXIT_SECONDS
+
+if TYPE_CHECKING:
+    from control.remote.agent import AgentService
+
+_AGENT: AgentService = stub()
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)
 """The socket errors that mean that a machine isn't responding."""
@@ -135,13 +141,13 @@ class RemoteHost:
     def _try_connect(self, address: str) -> str:
         """Return why this host can't connect to *address*, or "" if it can or its agent doesn't answer."""
         try:
-            return str(self._agent.call("try_connect", address, PROBE_SECONDS, timeout=2 * PROBE_SECONDS))
+            return self._agent.call(Call(_AGENT.exposed_try_connect, address, PROBE_SECONDS), timeout=2 * PROBE_SECONDS)
         except (transport.CallError, transport.CallInterruptedError):
             return ""
 
     # -- processes and stores --------------------------------------------------------------------------------
 
-    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+    def start(self, role: RoleName, node_id: int, name: str) -> tuple[int, str]:
         return start(self._agent, f"the agent on host {self.name}", role, node_id, name)
 
     def new_address(self, name: str) -> str:
@@ -150,7 +156,9 @@ class RemoteHost:
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill a process. If the agent doesn't answer, kill the agent and everything that it started."""
         try:
-            return bool(self._agent.call("kill_process", pid, timeout, timeout=2 * timeout + self._stall_seconds))
+            return self._agent.call(
+                Call(_AGENT.exposed_kill_process, pid, timeout), timeout=2 * timeout + self._stall_seconds
+            )
         except transport.CallInterruptedError:
             return True  # the agent will execute this call before any later one
         except transport.UnresponsiveError:
@@ -172,21 +180,21 @@ class RemoteHost:
         return str(folder_of(self._stores, server_id))
 
     def has_store(self, server_id: int) -> bool:
-        return bool(self._agent.call("has_store", server_id))
+        return self._agent.call(Call(_AGENT.exposed_has_store, server_id))
 
     def fingerprint(self, server_id: int) -> str:
         """Return the fingerprint of a store on this host, or "" if there is none or the agent doesn't answer."""
         try:
-            return str(self._agent.call("fingerprint", server_id))
+            return self._agent.call(Call(_AGENT.exposed_fingerprint, server_id))
         except transport.CallError:
             return ""
 
     def renew_fingerprint(self, server_id: int) -> str:
         """Give a store on this host a new fingerprint, and return it. Raises CallError."""
-        return str(self._agent.call("renew_fingerprint", server_id))
+        return self._agent.call(Call(_AGENT.exposed_renew_fingerprint, server_id))
 
     def cut_batch(self, server_id: int, batch: int, persistent: bool) -> None:
-        error = self._agent.call("cut_batch", server_id, batch, persistent)
+        error = self._agent.call(Call(_AGENT.exposed_cut_batch, server_id, batch, persistent))
         if error is not None:
             raise StorageError(error)
 
@@ -195,24 +203,24 @@ class RemoteHost:
     def fetch_traces(self, folder: Path) -> dict[str, int]:
         """Copy this host's traces to a local folder, and return each file's clock offset. Raises OSError, CallError."""
         offset = self._clock_offset()
-        names = self._agent.call("trace_files")
+        names = self._agent.call(Call(_AGENT.exposed_trace_files))
         for name in names:
             with open(folder / os.path.basename(name), "wb") as file:
-                while chunk := self._agent.call("read_trace", name, file.tell()):
+                while chunk := self._agent.call(Call(_AGENT.exposed_read_trace, name, file.tell())):
                     file.write(chunk)
         return dict.fromkeys(names, offset)
 
     def _clock_offset(self) -> int:
         """Estimate the nanoseconds to add to this host's clock to get ours; 0 if they appear to be the same clock."""
         sent = time.monotonic_ns()
-        remote_time = int(self._agent.call("clock"))
+        remote_time = self._agent.call(Call(_AGENT.exposed_clock))
         received = time.monotonic_ns()
         return 0 if sent <= remote_time <= received else (sent + received) // 2 - remote_time
 
     def request_shutdown(self) -> None:
         """Ask the agent to shut down, without waiting."""
         try:
-            self._agent.notify("end")
+            self._agent.notify(Call(_AGENT.exposed_end))
         except transport.CallError:
             pass  # it is gone
 

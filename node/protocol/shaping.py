@@ -19,7 +19,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from random import Random
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 RETRANSMISSION_SECONDS = 0.1
 """The time after which a lost message is sent again."""
@@ -182,7 +182,7 @@ class Shapes:
         """Create the record. *seed* determines all delays and losses of the run."""
         self.default = default
         """The shape of server-to-server links that have none of their own."""
-        self._seed = seed
+        self.seed = seed
         self._server_links: dict[frozenset[int], Shape] = {}
         self._client_links: dict[frozenset[int], Shape] = {}
 
@@ -209,16 +209,10 @@ class Shapes:
         """Return whether the client's link to any of these servers is shaped."""
         return any(self.of_client(client, server) != NO_SHAPE for server in servers)
 
-    def client_call(self, client: int, server: int) -> tuple[Any, ...]:
-        """Return the RPC that sends a client the shape of its link to a server."""
-        return ("shape_connection", server, *self.of_client(client, server), self._seed)
-
-    def server_call(self, server: int) -> tuple[Any, ...] | None:
-        """Return the RPC that sends a server the individual shapes of its links, or None if it has none."""
-        found = [
-            (other, *shape) for ends, shape in self._server_links.items() if server in ends for other in ends - {server}
-        ]
-        return ("shape_connection", tuple(found)) if found else None
+    def of_server(self, server: int) -> dict[int, Shape]:
+        """Return the individual shapes of a server's links, by neighbour."""
+        links = self._server_links.items()
+        return {other: shape for ends, shape in links if server in ends for other in ends - {server}}
 
     def extra_time(self, client: int, servers: Iterable[int]) -> float:
         """Return the most time that shaping can add when a client tries all these servers, in seconds."""

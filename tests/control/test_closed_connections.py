@@ -46,7 +46,7 @@ def test_deaths_are_reported_once_in_order(supervisor, deaths):
 def test_ignored_answers_are_read(supervisor, deaths):
     """Otherwise every later check would find the connection readable, and examine it again."""
     remote, peer = connected(supervisor, 5)
-    remote.notify("ping")
+    remote.notify(("ping",))
     with closing(Connection(peer, transport.Service())) as connection:
         assert connection.receive(0) and remote.has_input
         supervisor.report_deaths()
@@ -56,7 +56,7 @@ def test_ignored_answers_are_read(supervisor, deaths):
 def test_stalled_call_closes_connection(supervisor, deaths):
     remote, peer = connected(supervisor, 5)
     with peer, pytest.raises(transport.UnresponsiveError):
-        remote.send("ping", bytes(4 << 20))
+        remote.send(("ping", bytes(4 << 20)))
     _, other = connected(supervisor, 6)
     with other:
         supervisor.report_deaths()

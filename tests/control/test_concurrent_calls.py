@@ -36,7 +36,7 @@ def frozen() -> Iterator[transport.Remote]:
 
 def test_long_answer_is_read_beside_a_frozen_peer(frozen: transport.Remote) -> None:
     with served(Source()) as healthy:
-        sent = send({0: (frozen, "zeros", 1), 1: (healthy, "zeros", LARGE)})
+        sent = send({0: (frozen, ("zeros", 1)), 1: (healthy, ("zeros", LARGE))})
         wait_until(lambda: healthy.has_input, "the start of the answer")
         assert await_answers(sent, 1.0) == ({1: bytes(LARGE)}, {0}, {}, set())
 
@@ -44,7 +44,7 @@ def test_long_answer_is_read_beside_a_frozen_peer(frozen: transport.Remote) -> N
 def test_answer_can_be_awaited_again_after_any_byte() -> None:
     ours, relay_near = socket.socketpair()
     with served(Source()) as healthy, relay_near, closing(transport.Remote(ours, LIMIT_SECONDS)) as remote:
-        sent = send({0: (remote, "zeros", 3)})
+        sent = send({0: (remote, ("zeros", 3))})
         with socket.fromfd(healthy.descriptor, socket.AF_UNIX, socket.SOCK_STREAM) as relay_far:
             relay_far.settimeout(LIMIT_SECONDS)
             relay_far.sendall(relay_near.recv(1000))
@@ -57,10 +57,10 @@ def test_answer_can_be_awaited_again_after_any_byte() -> None:
 
 def test_abandoned_answer_does_not_block_a_long_call() -> None:
     with served(Source()) as remote:
-        remote.send("zeros", LARGE)
-        assert remote.call("length", bytes(LARGE)) == LARGE
+        remote.send(("zeros", LARGE))
+        assert remote.call(("length", bytes(LARGE))) == LARGE
 
 
 def test_queries_stop_before_they_block(frozen: transport.Remote) -> None:
-    assert not all(send_if_room({0: (frozen, "zeros", 1)}) for _ in range(100_000))
+    assert not all(send_if_room({0: (frozen, ("zeros", 1))}) for _ in range(100_000))
     assert frozen.alive

@@ -337,7 +337,7 @@ def test_only_calls_by_name_are_answered(host: Host) -> None:
 def test_unexposed_names_are_refused(host: Host, name: Any) -> None:
     for arguments in ((), GET, ("get",)):
         with host.caller() as caller, pytest.raises(transport.RemoteError, match=r"no such method|TypeError"):
-            caller.call(name, *arguments)
+            caller.call((name, *arguments))
 
 
 @pytest.mark.long
@@ -356,7 +356,7 @@ def test_pipelined_calls(host: Host) -> None:
     with host.caller() as caller:
         sent = []
         for number in range(count):
-            sent.append(caller.send("put", b"k%d" % number, b"v", 2 + number, NO_CLOCK))
+            sent.append(caller.send(("put", b"k%d" % number, b"v", 2 + number, NO_CLOCK)))
         clocks = [Reply.unpack(pending.wait()).clock for pending in reversed(sent)]
     assert [clock.latest for clock in clocks] == list(reversed(range(2, 2 + count)))
 

@@ -73,7 +73,7 @@ def host() -> Iterator[EchoServer]:
 
 def assert_serves(host: EchoServer) -> None:
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
-        assert caller.call("execute", b"colour") == b"colour"
+        assert caller.call(("execute", b"colour")) == b"colour"
 
 
 # -- authenticated peers ---------------------------------------------------------------------------------
@@ -83,21 +83,21 @@ def assert_serves(host: EchoServer) -> None:
 def test_value_sizes(host: EchoServer, size: int) -> None:
     value = bytes(range(256)) * (size // 256) + b"x" * (size % 256)
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
-        assert caller.call("execute", value) == value
+        assert caller.call(("execute", value)) == value
 
 
 def test_pipelined_replies(host: EchoServer) -> None:
     """No reply gets stuck in TLS's buffer, where poll can't see it."""
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
         values = [bytes([number]) * (number * 97) for number in range(256)]
-        pending = [caller.send("execute", value) for value in values]
+        pending = [caller.send(("execute", value)) for value in values]
         assert [call.wait() for call in pending] == values
 
 
 def test_close_is_seen_without_reading(host: EchoServer) -> None:
     ours = transport.connect(host.address, LIMIT_SECONDS)
     with closing(transport.Remote(ours, LIMIT_SECONDS)) as caller:
-        assert caller.call("execute", b"x") == b"x" and caller.alive
+        assert caller.call(("execute", b"x")) == b"x" and caller.alive
         assert not ready(ours)  # nothing comes unasked, such as a session ticket
     other = transport.listen(transport.new_address(PREFIX, "other"))
     admitted: list[socket.socket] = []
@@ -123,7 +123,7 @@ def test_abort_from_another_thread() -> None:
         admitting.start()
         caller = transport.Remote(listener.address, LIMIT_SECONDS)
         admitting.join()
-        call = caller.send("execute", b"x")
+        call = caller.send(("execute", b"x"))
         threading.Timer(0.1, caller.abort).start()
         with pytest.raises(transport.CallError) as raised:
             call.wait()

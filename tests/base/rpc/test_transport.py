@@ -39,7 +39,7 @@ def test_notifications_never_block_the_peer(socket_folder: Path) -> None:
     with transport.listen(address) as listener, closing(transport.Remote(address, LIMIT_SECONDS)) as remote:
         transport.start_thread(transport.serve, listener.admit(), Peer())
         for _ in range(1000):
-            remote.notify("note")
+            remote.notify(("note",))
             assert handled.acquire(timeout=LIMIT_SECONDS), "the peer is blocked"
 
 
@@ -78,25 +78,25 @@ def test_value_that_cannot_be_sent(kind: str, capfd: pytest.CaptureFixture[str])
     advice = f"a value of type {kind}, .* use bytes"
     with served(Changed()) as remote:
         with pytest.raises(transport.RemoteError, match=f"exposed_peek .* returned {advice}"):
-            remote.call("peek", kind)
+            remote.call(("peek", kind))
         with pytest.raises(TypeError, match=f"exposed_loose was called with {advice}"):
-            remote.call("loose", UNSENDABLE[kind], 1)
-        assert remote.call("loose", b"k", 1) == b"k"
+            remote.call(("loose", UNSENDABLE[kind], 1))
+        assert remote.call(("loose", b"k", 1)) == b"k"
     assert f'"{__file__}", line {Changed.exposed_peek.__code__.co_firstlineno}' in capfd.readouterr().err
 
 
 def test_any_error_text_can_be_sent() -> None:
     with served(Changed()) as remote, pytest.raises(transport.RemoteError, match="not UTF-8"):
-        remote.call("fail")
+        remote.call(("fail",))
 
 
 def test_parameter_without_a_hint_accepts_any_value() -> None:
     with served(Changed()) as remote:
         for good in ((-1, 1), ("k", 1, 0.5), ((), 1, None, b"a", b"b")):
-            assert remote.call("loose", *good) == good[0]
+            assert remote.call(("loose", *good)) == good[0]
         for bad in ((1,), (1, "1"), (1, 1, 1, 1)):
             with pytest.raises(transport.RemoteError, match="wrong arguments"):
-                remote.call("loose", *bad)
+                remote.call(("loose", *bad))
 
 
 PING_WITH_A_REFERENCE = brine.I1.pack(consts.MSG_REQUEST) + brine.dump(

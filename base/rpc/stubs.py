@@ -1,0 +1,49 @@
+"""Typed remote calls: `Call(SERVER.exposed_get, key, timestamp)`.
+
+A service's `exposed_` method is the only declaration of a call. A *stub* stands for the service in the caller.
+For mypy and editors it has the service's type, so they check the call's name, arguments and result, and jump to the
+method. At run time its attributes are only names, and the caller doesn't load the service's code.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar
+
+if TYPE_CHECKING:
+    from client import Client
+    from server import Server
+    from watchdog import Watchdog
+
+_P = ParamSpec("_P")
+_R_co = TypeVar("_R_co", covariant=True)
+
+
+class Call(tuple[Any, ...], Generic[_R_co]):
+    """A call that has not been sent: the method's name without `exposed_`, and then the arguments."""
+
+    __slots__ = ()
+
+    def __new__(cls, method: Callable[_P, _R_co], /, *args: _P.args, **kwargs: _P.kwargs) -> Self:
+        """Describe a call of a stub's *method*. Raises TypeError for keyword arguments, which can't be sent."""
+        if kwargs:
+            raise TypeError(f"exposed_{method} must be called with positional arguments")
+        return tuple.__new__(cls, (method, *args))
+
+
+class _Stub:
+    def __getattr__(self, attribute: str) -> str:
+        if not attribute.startswith("exposed_"):
+            raise AttributeError(f"{attribute} can't be called from another process, only exposed_ methods can")
+        name = vars(self)[attribute] = attribute.removeprefix("exposed_")
+        return name
+
+
+def stub() -> Any:
+    """Return a stub. Annotate its variable with the class of the service."""
+    return _Stub()
+
+
+SERVER: Server = stub()
+CLIENT: Client = stub()
+WATCHDOG: Watchdog = stub()
