@@ -8,7 +8,7 @@ import re
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple
+from typing import Any, BinaryIO, NamedTuple, TypedDict
 
 from base.system.display import printable
 from base.system.text import NotTextError, lines_of
@@ -30,6 +30,14 @@ Excerpt = dict[int, bytes]
 """Some lines of a history, by line number."""
 
 
+class Violations(TypedDict):
+    """The violations of a property that Daadkvs doesn't guarantee."""
+
+    count: int
+    examples: list[str]
+    """A sentence for each of the first few."""
+
+
 class Verdict(NamedTuple):
     """The result of checking a history, with the fields of `check --json`."""
 
@@ -37,8 +45,8 @@ class Verdict(NamedTuple):
     why: str
     lines: list[int]
     operations: int
-    broken: dict[str, list[str]]
-    """Property that Daadkvs doesn't guarantee -> the number of violations, followed by the first few."""
+    broken: dict[str, Violations]
+    """By the name of the property."""
 
 
 def check(path: Path) -> Verdict:
@@ -106,7 +114,9 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
 def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -> Verdict:
     if checker is None:
         return Verdict(result, why, lines, 0, {})
-    broken = {name: [str(checker.broken_count[name]), *cases] for name, cases in checker.broken.items()}
+    broken = {
+        name: Violations(count=checker.broken_count[name], examples=cases) for name, cases in checker.broken.items()
+    }
     return Verdict(result, why, lines, checker.operations, broken)
 
 
@@ -209,10 +219,10 @@ def format_verdict(source: Path | str, verdict: Verdict, excerpt: Excerpt) -> st
     """Format a verdict for the terminal. *source* names the history."""
     lines = [f"{verdict.verdict}: {verdict.why or _counted(verdict.operations, 'operation')}"]
     lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]
-    for name, (count, *cases) in verdict.broken.items():
-        if cases:
-            violations = _counted(int(count), "violation")
-            lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {cases[0]}")
+    for name, broken in verdict.broken.items():
+        if broken["count"]:
+            violations, example = _counted(broken["count"], "violation"), broken["examples"][0]
+            lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {example}")
     if any(re.search(r"\bline [0-9]", text) for text in lines):
         lines.append(f"(line numbers refer to {source})")
     return "\n".join(lines)

@@ -396,7 +396,7 @@ def test_cross_key_order_is_only_counted(tmp_path: Path) -> None:
     )
     verdict = verdict_of(to_jsonl(GOSSIP, lines), tmp_path)
     assert verdict.verdict == "valid"
-    count, case = verdict.broken["Monotonic Writes"]
-    assert count == "1"
+    (case,) = verdict.broken["Monotonic Writes"]["examples"]
+    assert verdict.broken["Monotonic Writes"]["count"] == 1
     assert case.startswith("line 17: server 1 has a client's write from line 13 but not its earlier write to a")
-    assert verdict.broken["Writes Follow Reads"] == ["0"]
+    assert verdict.broken["Writes Follow Reads"] == {"count": 0, "examples": []}
