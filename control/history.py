@@ -31,9 +31,9 @@ from base.formats.messages import (
     Stored,
     Value,
 )
+from base.system.output_file import open_output
 from base.system.text import to_text
 from control.language.grammar import UncertainPutError
-from control.output_paths import open_output
 from control.settings import Arguments, StartupError
 
 FORMAT = 1

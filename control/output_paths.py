@@ -2,9 +2,7 @@
 
 An output may replace that of an earlier run, but neither a script nor an input or another output of the same run. Files
 are compared by identity, so that links and redirections count. Devices and pipes hold no data, and are always accepted.
-An output that the user didn't name replaces only our own (`check_default_report`, and tools/own_outputs.py).
-
-This module uses only the standard library, because the Gradescope autograder includes it.
+An output that the user didn't name replaces only our own (own_outputs.py).
 """
 
 from __future__ import annotations
@@ -27,19 +25,9 @@ SAMPLE_BYTES = 1 << 20
 SAMPLE_LINES = 10
 """How much of a file is examined to decide whether it is a script. Comments and blank lines are not counted."""
 
-_REPORT_MARK = b'</title>\n<style id="diagram-style">'
-"""What every HTML report has near its start (tools/report/page/page.html)."""
-
 
 class OutputError(Exception):
     """An output can't or mustn't be written. The message names its path and the cause."""
-
-
-class UsersFileError(OutputError):
-    """An output that the user didn't name would replace one of their files."""
-
-    def __init__(self, path: AnyPath, advice: str) -> None:
-        super().__init__(f"{path}: this is not an unchanged output of Daadkvs; move it, or {advice}")
 
 
 def check_outputs(
@@ -80,16 +68,10 @@ def check_outputs(
             raise OutputError(f"{path}: the output would overwrite this script")
 
 
-def check_default_report(path: Path) -> None:
-    """Raise OutputError if a report that the user didn't name would replace anything but an earlier report."""
-    if _identity(path) is not None and _REPORT_MARK not in _sample(path):
-        raise UsersFileError(path, "name an output")
-
-
-def can_write(file: AnyPath, folder: AnyPath) -> bool:
-    """Check whether a file could be written once *folder* has been created, whatever it would replace."""
+def can_write(file: AnyPath, folder: AnyPath | None = None) -> bool:
+    """Check whether a file could be written once any *folder* has been created, whatever it would replace."""
     try:
-        _check_file(file, set(_check_folder(folder)))
+        _check_file(file, set(_check_folder(folder) if folder else ()))
     except (OSError, ValueError):  # ValueError is for a name with a character that no file name can have.
         return False
     return True

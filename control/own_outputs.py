@@ -13,6 +13,7 @@ import hashlib
 import json
 import os
 import re
+import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -20,8 +21,8 @@ from io import FileIO
 from pathlib import Path
 
 from base.system.files import write_all
-from base.system.output_file import is_stream, write_file
-from control.output_paths import OutputError, check_outputs
+from base.system.output_file import is_stream, naming, write_file
+from control.output_paths import OutputError, can_write, check_outputs
 
 LEDGER = ".daadkvs-outputs"
 
@@ -38,21 +39,39 @@ def users_files(paths: Iterable[Path]) -> list[Path]:
 def check_replaceable(paths: Iterable[Path], advice: str) -> None:
     """Raise OutputError unless `write_own` may write these paths. The error ends in "move it, or *advice*"."""
     paths = list(paths)
-    for path in users_files(paths):
-        raise OutputError(f"{path}: this is not an unchanged output of Daadkvs; move it, or {advice}")
+    if theirs := users_files(paths):
+        raise OutputError(f"{theirs[0]}: this is not an unchanged output of Daadkvs; move it, or {advice}")
     check_outputs({path.parent / LEDGER for path in paths if path.parent.is_dir()})
 
 
 def write_own(path: Path, data: bytes) -> None:
-    """Write a file with `write_file`, as our own. It replaces whatever is there, so check first. Raises OSError."""
-    if is_stream(path):
+    """Write a file with `write_file`, as our own. It replaces whatever is there, so check first. Raises OSError.
+
+    A stream gets no entry. Nor does a file whose ledger we may not write, which `check_replaceable` rules out.
+    """
+    if is_stream(path) or not can_write(path.parent / LEDGER):
         write_file(path, data)
         return
-    _drop_obsolete_entries(path.parent.absolute())
-    with _locked_ledger(path.parent) as ledger:
-        entry = _entry(path.name, hashlib.sha256(data).hexdigest())
-        write_all(ledger.fileno(), b"\n" + entry, ledger.seek(0, os.SEEK_END))
-        write_file(path, data)
+    with naming(path):
+        _drop_obsolete_entries(path.parent.absolute())
+        with _locked_ledger(path.parent) as ledger:
+            entry = _entry(path.name, hashlib.sha256(data).hexdigest())
+            write_all(ledger.fileno(), b"\n" + entry, ledger.seek(0, os.SEEK_END))
+            write_file(path, data)
+
+
+@contextmanager
+def capturing(path: Path) -> Iterator[int]:
+    """Yield a descriptor for another process to write to. If the block ends normally, `write_own` its output."""
+    with naming(path):
+        file = tempfile.TemporaryFile(dir=path.parent, buffering=0)  # noqa: SIM115 - the next line closes it
+    with file:
+        yield file.fileno()
+        with naming(path):
+            file.seek(0)
+            data = file.readall()
+            file.write(b"\n")  # fails if the output was cut short for lack of space
+    write_own(path, data)
 
 
 def _entry(name: str, checksum: str) -> bytes:

@@ -20,15 +20,15 @@ environment.enter(__name__)
 
 import argparse
 from collections.abc import Sequence
-from contextlib import nullcontext
 from pathlib import Path
 
 from base.system.display import printable
+from base.system.output_file import write_file
 from base.system.text import read_file
-from control.output_paths import OutputError, UsersFileError, check_outputs, open_output
+from control.output_paths import OutputError, check_outputs
+from control.own_outputs import check_replaceable, write_own
 from tools.cli.shared import at_least, make_parser, minutes, run_main, show_progress
-from tools.cli.stopping import deferred_signals
-from tools.grading.gradescope.pack import deadline, is_unchanged, pack
+from tools.grading.gradescope.pack import deadline, pack
 from tools.grading.gradescope.schedule import longest_run, longest_time
 from tools.grading.judging.suite import Suite, SuiteError, read_suite
 from tools.grading.results.explain import explain
@@ -58,7 +58,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         inputs = [path for path in options.tests.rglob("*") if path.suffix != ".zip"]  # not an earlier output
         check_outputs([output], inputs=[options.requirements, options.tests, *inputs])
         if not options.output:
-            _check_default_output()
+            check_replaceable([output], "name a file with -o")
         _report("warning", [*suite.warnings, *_check_time(suite, options.total_time)])
     except (SuiteError, OutputError) as error:
         _report("error", str(error).splitlines())
@@ -72,7 +72,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     try:
         requirements = read_file(options.requirements) if options.requirements else None
         archive = pack(explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
-        _write(output, archive)
+        write = write_own if output.name == _OUTPUT.name else write_file  # a later run may choose that name by itself
+        write(output, archive)
     except OSError as error:
         parser.exit(2, f"error: {error.filename or output}: {error.strerror}\n")
     points = total_points(cases)
@@ -81,16 +82,6 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")
     return 0
-
-
-def _check_default_output() -> None:
-    """Raise OutputError if the default output would replace anything but an unchanged earlier one."""
-    try:
-        is_replaceable = not _OUTPUT.is_file() or is_unchanged(_OUTPUT.read_bytes())
-    except OSError as error:
-        raise OutputError(f"{_OUTPUT}: {error.strerror}") from error
-    if not is_replaceable:
-        raise UsersFileError(_OUTPUT, "name a file with -o")
 
 
 def _check_time(suite: Suite, total_seconds: float) -> list[str]:
@@ -107,13 +98,6 @@ def _check_time(suite: Suite, total_seconds: float) -> list[str]:
     if (total := longest_time(suite.cases)) > seconds:
         return [f"a program that is slow in most tests may need {total:.0f} s, {advice}"]
     return []
-
-
-def _write(path: Path, content: bytes) -> None:
-    """Write a file. A signal waits until it is complete, unless it is a pipe or a device, which can block for ever."""
-    can_block = path.exists() and not path.is_file()
-    with nullcontext() if can_block else deferred_signals(), open(path, "wb", opener=open_output) as file:
-        file.write(content)
 
 
 def _report(severity: str, messages: Sequence[str]) -> None:

@@ -30,11 +30,11 @@ from base.environment import ROOT
 from base.system.text import NotTextError, clean, read_file, read_stream
 from checking.outcomes.plan import check_line_count
 from control.language.examples import example_names, script_path
-from control.output_paths import OutputError, UsersFileError, check_outputs
+from control.output_paths import OutputError, check_outputs
+from control.own_outputs import capturing, check_replaceable, write_own
 from control.settings import check_trace_folder
 from scripts import check, report
 from scripts.generate import add_options
-from tools import own_outputs
 from tools.cli.shared import make_parser, run_main
 from tools.cli.stopping import SignalRelay, deferred_signals
 from tools.report.paths import short_names
@@ -52,14 +52,13 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     options = _options(argv, program)
     folder: Path = options.output
     try:
-        names = _check_folder(folder, options.script, options.name)
+        copy = folder / "script"
+        is_copied = copy.is_file() and copy.read_bytes() == options.script  # as in `daadkvs lesson lesson/script`
+        _check_folder(folder, [] if is_copied else [copy], options.name)
         folder.mkdir(parents=True, exist_ok=True)
-        with own_outputs.writing(folder, names):
-            for name in names:
-                (folder / name).unlink(missing_ok=True)
-            if "script" in names:
-                (folder / "script").write_bytes(options.script)
-            return _teach(folder, options.name)
+        if not is_copied:
+            write_own(copy, options.script)
+        return _teach(folder, options.name)
     except OutputError as error:
         print(f"error: {error}", file=sys.stderr)
         return 2
@@ -70,10 +69,11 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
 
 def _teach(folder: Path, name: str | None) -> int:
     """Run the script in *folder*, write its report and check its history. Raises OSError."""
-    status = _run(folder, ["--no-pipeline"] if name else [])
-    if status not in (0, 1):
-        return status
     page, history = folder / "report.html", folder / "history"
+    with capturing(folder / "printed") as printed_fd, capturing(history) as history_fd:
+        status = _run(folder, ["--no-pipeline"] if name else [], printed_fd, history_fd)
+        if status not in (0, 1):
+            sys.exit(status)  # without replacing the earlier results
     title = "standard input" if name == "-" else short_names([name])[name] if name else "a random script"
     report_options = [f"--title={title}", f"--history={history}", f"--script={folder / 'script'}"]
     if failed := report.main([f"--output={page}", *report_options, "--", str(folder / "trace")]):
@@ -126,31 +126,27 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
     return script
 
 
-def _check_folder(folder: Path, script: bytes, name: str | None) -> list[str]:
-    """Return the names of the files to write for the script called *name*. Raises OutputError or OSError."""
-    results, copy = [folder / "history", folder / "printed", folder / "report.html"], folder / "script"
-    is_copied = copy.is_file() and copy.read_bytes() == script  # as in `daadkvs lesson lesson/script`
-    scripts = [] if is_copied else [copy]
+def _check_folder(folder: Path, scripts: list[Path], name: str | None) -> None:
+    """Raise OutputError unless *scripts* and the results of the script called *name* may be written."""
+    results = [folder / "history", folder / "printed", folder / "report.html"]
     source = 0 if name == "-" else name and script_path(name)
     check_outputs(results, scripts=scripts, folders=[folder, folder / "trace"], inputs=[source])
     check_trace_folder(folder / "trace")
-    if path := next(filter(own_outputs.is_users_file, results + scripts), None):
-        raise UsersFileError(path, "name another folder with -o")
-    return [path.name for path in results + scripts]
+    check_replaceable(results + scripts, "name another folder with -o")
 
 
-def _run(folder: Path, options: list[str]) -> int:
+def _run(folder: Path, options: list[str], printed_fd: int, history_fd: int) -> int:
     """Run the script in *folder* and return the master's exit status. Raises OSError."""
-    recorded = [f"--history={folder / 'history'}", f"--trace={folder / 'trace'}"]
+    recorded = [f"--history=/dev/fd/{history_fd}", f"--trace={folder / 'trace'}"]
     command = [sys.executable, "-E", f"{ROOT}/master.py", *options, *recorded, "--", str(folder / "script")]
 
     def prepare_master() -> None:
         relay.prepare_child()
         signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until Python has started, as the launcher does
 
-    with (folder / "printed").open("wb") as printed, SignalRelay() as relay:
+    with SignalRelay() as relay:
         with deferred_signals():
-            master = subprocess.Popen(command, stdout=printed, preexec_fn=prepare_master)
+            master = subprocess.Popen(command, stdout=printed_fd, pass_fds=[history_fd], preexec_fn=prepare_master)
             relay.children.add(master.pid)
         status = master.wait()
         relay.children.remove(master.pid)

@@ -20,6 +20,7 @@ import argparse
 import tempfile
 from pathlib import Path
 
+from base.system.output_file import write_file
 from scripts.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
 from tools.cli.shared import run_main
 
@@ -35,9 +36,9 @@ def main() -> int:
     for script in scripts():
         with tempfile.TemporaryDirectory(prefix="daadkvs-lesson-") as folder:
             lesson = run_lesson(script, Path(folder))
-        (PAGES / f"{lesson.name}.md").write_text(render_page(lesson), "utf-8")
+        write_file(PAGES / f"{lesson.name}.md", render_page(lesson).encode())
         if not arguments.no_pictures:
-            (PAGES / f"{lesson.name}.svg").write_text(render_diagram(lesson), "utf-8")
+            write_file(PAGES / f"{lesson.name}.svg", render_diagram(lesson).encode())
         print(f"docs/lessons/{lesson.name}.md: {lesson.verdict.splitlines()[0]}")
     return 0
 

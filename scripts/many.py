@@ -28,6 +28,7 @@ import master
 from control.console.command_line import parse
 from control.language.examples import script_path
 from control.output_paths import OutputError, check_outputs
+from control.own_outputs import check_replaceable
 from tools.cli.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
 from tools.cli.shared import at_least, make_parser, run_main
 from tools.cli.stopping import SignalRelay
@@ -69,10 +70,15 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         parser.error(str(error))
     failed = False
     preload()
-    with SignalRelay() as relay:
-        for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options), relay):
-            print(_as_json(result) if arguments.json else _as_line(result), flush=True)
-            failed = failed or result.status != 0
+    try:
+        with SignalRelay() as relay:
+            for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options), relay):
+                print(_as_json(result) if arguments.json else _as_line(result), flush=True)
+                failed = failed or result.status != 0
+    except OSError as error:
+        if not error.filename:  # standard output
+            raise
+        parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
     return 1 if failed else 0
 
 
@@ -105,14 +111,15 @@ def _jobs(scripts: list[Path], output: Path | None) -> Iterator[ScriptJob]:
             script.open("rb").close()
             if output is not None and names.setdefault(script.stem, script) != script:
                 raise ValueError(f"{script}: its output would overwrite the output of {names[script.stem]}")
-            output_path = (output / script.name).with_suffix if output is not None else lambda _: Path(os.devnull)
-            yield ScriptJob(script, output_path(".out"), output_path(".err"))
+            outputs = [(output / script.name).with_suffix(suffix) for suffix in (".out", ".err")] if output else []
+            yield ScriptJob(script, outputs)
 
 
 def _prepare(folder: Path, jobs: list[ScriptJob]) -> None:
     """Check the output files of all jobs, and create their *folder*. Raises OutputError or OSError."""
-    files = [path for job in jobs for path in (job.out, job.err)]
+    files = [path for job in jobs for path in job.outputs]
     check_outputs(files, folders=[folder], inputs=[job.script for job in jobs])
+    check_replaceable(files, "name another folder with -o")
     folder.mkdir(parents=True, exist_ok=True)
 
 

@@ -27,10 +27,12 @@ from typing import TypeVar
 
 from base.diagnostics.tracing import TraceError, Traces, stream_run
 from base.formats.commands import UnsupportedCommandError
+from base.system.output_file import write_file
 from base.system.text import NotTextError
 from control.language.examples import script_path
 from control.language.grammar import CommandError
-from control.output_paths import OutputError, check_default_report, check_outputs, open_output
+from control.output_paths import OutputError, check_outputs
+from control.own_outputs import check_replaceable, write_own
 from tools.cli.shared import make_parser, open_in_browser, progress_if_slow, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
@@ -42,14 +44,18 @@ from tools.report.timeline import RunTimeline
 
 T = TypeVar("T")
 
+_OUTPUT = Path("report.html")
+
 
 def _write(path: Path, text: str) -> None:
+    data = text.encode("utf-8", "backslashreplace")
     try:
         if path == Path("-"):
-            sys.stdout.buffer.write(text.encode("utf-8", "backslashreplace"))
-            return
-        with open(path, "w", encoding="utf-8", errors="backslashreplace", opener=open_output) as file:
-            file.write(text)
+            sys.stdout.buffer.write(data)
+        elif path.name == _OUTPUT.name:  # a later run may choose this name by itself
+            write_own(path, data)
+        else:
+            write_file(path, data)
     except OSError as error:
         raise TraceError(f"{path}: {error.strerror}") from error
 
@@ -131,13 +137,13 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     environment.require_versions("msgpack")
     gc.disable()  # the timeline lives until exit, and scanning it for garbage would take a quarter of the time
     folder, *others = options.folders
-    output = options.output or (None if options.shiviz or options.svg else Path("report.html"))
+    output = options.output or (None if options.shiviz or options.svg else _OUTPUT)
     traces = (path for folder in options.folders for path in folder.glob("*.trace"))
     try:
         files = [path for path in (output, options.shiviz, options.svg) if path != Path("-")]
         check_outputs(files, inputs=[options.history, options.script, *traces])
         if output and not options.output:
-            check_default_report(output)
+            check_replaceable([output], "name an output")
         if options.shiviz:
             _write(options.shiviz, _convert(folder, _shiviz_log))
         if others:
@@ -145,7 +151,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             names = (short[str(folder)], short[str(others[0])])
             title = options.title or " and ".join(names)
             first, second = (_convert(path, build_timeline) for path in options.folders)
-            _write(output or Path("report.html"), comparison(first, second, title, names))
+            _write(output or _OUTPUT, comparison(first, second, title, names))
         elif output or options.svg:
             timeline = _convert(folder, build_timeline)
             if options.svg:

@@ -35,8 +35,9 @@ from base.system.foreground import is_in_foreground
 from control.output_paths import OutputError
 from tools.cli.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.replay import with_header
-from tools.grading.bug_search.report import check_folder, describe, save
+from tools.grading.bug_search.report import describe
 from tools.grading.bug_search.runner import TrialRunner
+from tools.grading.bug_search.saving import check_folder, save
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
@@ -93,7 +94,7 @@ def _run(options: argparse.Namespace) -> int:
         setup = _read_setup(options)
         # A correct program needs no output folder, so the default may be in a read-only one.
         if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
-            check_folder(options.output, options.tests.glob("*") if options.tests else ())
+            check_folder(options.output)
         options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
         with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
             runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)

@@ -14,10 +14,11 @@ import select
 import shutil
 import signal
 import stat
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from base.system.descriptors import possible_descriptors
 from base.system.files import write_all
 
 AnyPath = str | os.PathLike[str]
@@ -28,11 +29,18 @@ _IRREPLACEABLE = (errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EROFS, errno.EPE
 
 def write_file(path: AnyPath, data: bytes, *, append: bool = False) -> None:
     """Make *data* the content of a file, or *append* it. Follows links. Raises OSError, which names *path*."""
-    try:
+    with naming(path):
         if append or is_stream(path):
             _write_stream(path, data, os.O_APPEND if append else os.O_TRUNC)
         else:
             _write_regular(Path(os.path.realpath(path)), data)
+
+
+@contextmanager
+def naming(path: AnyPath) -> Iterator[None]:
+    """Make an OSError of this block name *path*, instead of a temporary file or none."""
+    try:
+        yield
     except OSError as error:
         raise OSError(error.errno, error.strerror, os.fspath(path)) from error
 
@@ -61,19 +69,12 @@ def _inherited(path: AnyPath) -> int | None:
         status = os.stat(path)
     except OSError:
         return None
-    for fd in _descriptors() if stat.S_ISREG(status.st_mode) or stat.S_ISSOCK(status.st_mode) else ():
+    for fd in possible_descriptors() if stat.S_ISREG(status.st_mode) or stat.S_ISSOCK(status.st_mode) else ():
         with suppress(OSError):  # such as the descriptor that has listed the others
             is_writable = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
             if is_writable and os.path.samestat(os.fstat(fd), status) and os.get_inheritable(fd):
                 return fd
     return None
-
-
-def _descriptors() -> Iterable[int]:
-    """List the open descriptors, or only stdout and stderr in a sandbox without /dev/fd."""
-    with suppress(OSError):
-        return map(int, os.listdir("/dev/fd"))
-    return 1, 2
 
 
 def _write_stream(path: AnyPath, data: bytes, flags: int) -> None:

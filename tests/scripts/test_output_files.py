@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import resource
 import shutil
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -40,7 +42,7 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
         (made / name).write_text(SCRIPT)
     assert run(SCRIPT, "--trace=ours", "--history=ours/log", "--data-dir=data", cwd=made).status == 0
     (made / "lesson").mkdir()
-    for name in ("report.html", "lesson/history"):
+    for name in ("report.html", "lesson/history", "lesson/mine.out"):
         (made / name).write_text("<!DOCTYPE html>\n<title>Three weeks of work</title>\n")
     (made / "theirs" / "trace").mkdir(parents=True)
     (made / "theirs" / "trace" / "server-1.trace").write_text("execve()\n")
@@ -69,6 +71,7 @@ def folder(original: Path, tmp_path: Path) -> Path:
         ("lesson tour", f"lesson/history: {IS_USERS}; move it, or name another folder with -o"),
         ("outcomes - --report mine", f"mine: {IS_INPUT}"),
         ("many -o . mine", f"mine.out: {IS_SCRIPT}"),
+        ("many -o lesson mine", f"lesson/mine.out: {IS_USERS}; move it, or name another folder with -o"),
         ("lesson -o . tour", f"printed: {IS_SCRIPT}"),
         ("lesson -o theirs tour", f"theirs/trace/server-1.trace: {IS_FOREIGN}"),
     ],
@@ -101,6 +104,30 @@ def test_own_output_is_replaced_until_it_is_edited(folder: Path) -> None:
     assert daadkvs(folder, "lesson -o new new/script").returncode == 0
     assert f"new/script: {IS_USERS}" in daadkvs(folder, "lesson -o new tour").stderr
     assert (folder / "new" / "script").read_text() == edited
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("arguments", "output"),
+    [
+        ("report ours", "report.html"),
+        ("autograder tests", "autograder.zip"),
+        ("many -o new tests", "new/large.out"),
+        ("lesson -o new tests/large.txt", "new/printed"),
+    ],
+)
+def test_failed_write_leaves_the_earlier_output(folder: Path, arguments: str, output: str) -> None:
+    (folder / "report.html").unlink()
+    (folder / "tests").mkdir()
+    (folder / "tests" / "large.txt").write_text(SCRIPT.replace(" v", " " + "v" * 200) + "get 5 k\n" * 10)
+    assert daadkvs(folder, arguments).returncode == 0
+    earlier = (folder / output).read_bytes()
+    command = [sys.executable, "-B", ROOT / "scripts" / "subcommands.py", *arguments.split()]
+    leave_no_room = partial(resource.setrlimit, resource.RLIMIT_FSIZE, (1000, 1000))  # fails like a full disk
+    done = subprocess.run(command, cwd=folder, capture_output=True, preexec_fn=leave_no_room, timeout=LIMIT_SECONDS)
+    assert done.returncode and done.stderr.endswith(b": File too large\n") and b"Traceback" not in done.stderr
+    assert (folder / output).read_bytes() == earlier
+    assert daadkvs(folder, arguments).returncode == 0
 
 
 @pytest.mark.long

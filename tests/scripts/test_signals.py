@@ -149,7 +149,7 @@ def contents(folder: Path) -> dict[Path, bytes]:
 def test_assignment_is_written_whole_or_not_at_all(signum: signal.Signals, tmp_path: Path) -> None:
     options = ["--hidden=1", "--seed=0"]
     assert grade(tmp_path / "whole", *options, script="assignment.py").returncode == 0
-    for opening, expected in (("assignment/handout.md", {}), ("stopped/handout.md", contents(tmp_path / "whole"))):
+    for opening, expected in (("assignment/handout.md", {}), ("stopped/", contents(tmp_path / "whole"))):
         assert interrupt(signum, opening, "assignment", tmp_path / "stopped", *options) == STATUSES[signum]
         assert contents(tmp_path / "stopped") == expected
 
@@ -160,7 +160,7 @@ def test_autograder_is_replaced_whole(signum: signal.Signals, has_begun: bool, t
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
     assert grade(tests, "-o", tmp_path / "new.zip", script="autograder.py").returncode == 0
     archive = hand_in(tmp_path, {"old.zip": "old"}) / "old.zip"
-    status = interrupt(signum, "old.zip w" if has_begun else "run_autograder", "autograder", tests, "-o", archive)
+    status = interrupt(signum, "/.daadkvs-" if has_begun else "run_autograder", "autograder", tests, "-o", archive)
     assert status == STATUSES[signum]
     assert archive.read_bytes() == ((tmp_path / "new.zip").read_bytes() if has_begun else b"old")
 

@@ -14,12 +14,14 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 import master
 from base.diagnostics import module_output
 from control.hosts import load_roles
+from control.own_outputs import capturing
 from tools.cli.stopping import END_TIMEOUT_SECONDS, SignalRelay, deferred_signals
 
 
@@ -47,8 +49,8 @@ class ScriptJob(NamedTuple):
     """A script, and where its output goes."""
 
     script: Path
-    out: Path
-    err: Path
+    outputs: Sequence[Path] = ()
+    """The files for stdout and stderr, which are written when the run has ended. Without them, both are discarded."""
 
 
 class JobResult(NamedTuple):
@@ -73,12 +75,14 @@ class _Run:
         self.started = time.monotonic()
         self.deadline = self.started + time_limit
         self.timed_out = False
+        self._outputs = ExitStack()
+        captures = [self._outputs.enter_context(capturing(path)) for path in job.outputs]
         sys.stdout.flush()  # don't duplicate buffered output in the child
         self.ended, alive = os.pipe()  # reaches end of file when the master exits
         with deferred_signals():
             self.pid = os.fork()
             if self.pid == 0:
-                _run_child(job, run_master, relay)
+                _run_child(job.script, captures, run_master, relay)
             relay.children.add(self.pid)
         os.close(alive)
 
@@ -89,12 +93,18 @@ class _Run:
         self.deadline = time.monotonic() + END_TIMEOUT_SECONDS
 
     def result(self) -> JobResult:
-        """Wait for the run to exit and return its result."""
+        """Wait for the run to exit, write its outputs, and return its result."""
         status = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
         self._relay.children.remove(self.pid)
         os.close(self.ended)
         status = status if status >= 0 else 128 - status
-        return JobResult(self.job.script, status, time.monotonic() - self.started, self.timed_out)
+        seconds = time.monotonic() - self.started
+        try:
+            self._outputs.close()
+        except OSError as error:
+            _print_error(error)
+            status = 2
+        return JobResult(self.job.script, status, seconds, self.timed_out)
 
 
 def run_all(
@@ -103,7 +113,7 @@ def run_all(
     """Run the jobs and yield their results in order. The *relay* stops any that are left running.
 
     *time_limit* is in seconds per run. *run_master* is called in each forked child, with the script on stdin. The
-    calling process must be single-threaded.
+    calling process must be single-threaded. Raises OSError if a run can't be started.
     """
     gc.freeze()  # keep existing objects in pages that the children share
     waiting = list(enumerate(jobs))[::-1]
@@ -127,21 +137,21 @@ def run_all(
         yield results.pop(number)
 
 
-def _run_child(job: ScriptJob, run_master: Callable[[], NoReturn], relay: SignalRelay) -> NoReturn:
+def _print_error(error: OSError) -> None:
+    os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
+
+
+def _run_child(script: Path, captures: list[int], run_master: Callable[[], NoReturn], relay: SignalRelay) -> NoReturn:
     """Redirect the standard streams of a forked child and run the master."""
     try:
         relay.prepare_child()
-        for fd, path, flags in (
-            (0, job.script, os.O_RDONLY),
-            (1, job.out, os.O_WRONLY | os.O_CREAT | os.O_TRUNC),
-            (2, job.err, os.O_WRONLY | os.O_CREAT | os.O_TRUNC),
-        ):
-            opened = os.open(path, flags, 0o666)
+        outputs = captures or [os.open(os.devnull, os.O_WRONLY) for _ in range(2)]
+        for fd, opened in enumerate([os.open(script, os.O_RDONLY), *outputs]):
             os.dup2(opened, fd)
             os.close(opened)
         run_master()
     except OSError as error:
-        os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
+        _print_error(error)
     except Exception:
         traceback.print_exc()
     finally:

@@ -4,5 +4,5 @@ intake/ prepares a submission, running/ runs it, judging/ marks what it printed,
 bug_search/ (`daadkvs test`) and gradescope/ combine them, as scripts/grade.py does. assignment/ holds the ready-made
 assignment. short_scripts generates random tests, and hidden_tests chooses among them by the bugs in wrong_stores.
 
-May import: base/, checking/, control/, router.py, tools/*.py, tools/report/.
+May import: base/, checking/, control/, router.py, tools/report/.
 """

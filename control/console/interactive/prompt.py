@@ -51,7 +51,8 @@ from control.language import grammar
 from control.language.line_reader import CUT_LINE
 from control.language.script_reader import ScriptStep, parse_step
 from control.membership import Overview
-from control.output_paths import OutputError, check_default_report, check_outputs
+from control.output_paths import OutputError, check_outputs
+from control.own_outputs import check_replaceable
 from control.settings import input_files
 
 if TYPE_CHECKING:
@@ -469,7 +470,7 @@ class Prompt:
         try:
             check_outputs([page], inputs=[arguments.history, *input_files(arguments)])
             if not name:
-                check_default_report(page)
+                check_replaceable([page], "name an output")
         except OutputError as error:
             self._runner.error(f"report: {error}")
             return

@@ -1,21 +1,15 @@
-"""Printing and saving the findings of a search."""
+"""Printing the findings of a search."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import count
-from pathlib import Path
+from collections.abc import Iterator, Sequence
 
 from base.system.display import printable
-from control.output_paths import OutputError, check_outputs
-from tools import own_outputs
 from tools.grading.bug_search.search import STDIN_HINT, Finding
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
-from tools.grading.results.feedback import failure_page
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
@@ -89,40 +83,3 @@ def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[st
         yield f"{'>' if number == marked else ' '}     {printable(line, 100)}"
     if start + _MAX_RAW_LINES < len(lines):
         yield "      ..."
-
-
-def check_folder(folder: Path, inputs: Iterable[Path]) -> None:
-    """Raise OutputError unless any finding can be saved without replacing one of the *inputs*."""
-    try:
-        files = [file for kind in Kind for file in _files_of(_script_path(folder, kind))]
-    except OSError as error:
-        raise OutputError(f"{error.filename}: {error.strerror}") from error
-    check_outputs([folder / own_outputs.RECORD], scripts=files, folders=[folder], inputs=inputs)
-
-
-def _files_of(script: Path) -> list[Path]:
-    return [script.with_suffix(suffix) for suffix in (".txt", ".out", ".stdout.log", ".stderr.log", ".html")]
-
-
-def _script_path(folder: Path, kind: Kind) -> Path:
-    """Return the first name for this kind of finding that none of the user's files has. Raises OSError."""
-    stem = re.sub("[ _]", "-", kind.value.lower())
-    paths = (folder / f"{stem}{f'-{number}' if number > 1 else ''}.txt" for number in count(1))
-    return next(path for path in paths if not any(map(own_outputs.is_users_file, _files_of(path))))
-
-
-def save(finding: Finding, folder: Path) -> Path:
-    """Save the script, its expected output if any, what was printed, and a page. Return the first. Raises OSError."""
-    kind, (case, run, mark) = finding.violation.kind, finding.trial
-    folder.mkdir(parents=True, exist_ok=True)
-    path = _script_path(folder, kind)
-    with own_outputs.writing(folder, [file.name for file in _files_of(path)]):
-        path.write_bytes(b"".join(line + b"\n" for line in (*finding.header, *case.script)))
-        if case.expected_output is None:
-            path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
-        else:
-            path.with_suffix(".out").write_bytes(case.expected_output + b"\n")
-        path.with_suffix(".stdout.log").write_bytes(run.stdout)
-        path.with_suffix(".stderr.log").write_bytes(run.full_stderr)
-        path.with_suffix(".html").write_text(failure_page(kind.headline, case, mark), "utf-8")
-    return path

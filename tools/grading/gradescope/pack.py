@@ -6,7 +6,6 @@ only the standard library and spends its time on the submission.
 
 from __future__ import annotations
 
-import hashlib
 import io
 import json
 import zipfile
@@ -37,10 +36,6 @@ _EPOCH = (1980, 1, 1, 0, 0, 0)
 _RESERVE_SECONDS = 30.0
 _MAX_RESERVED_SHARE = 0.1
 """How long before Gradescope's timeout the autograder stops."""
-
-_COMMENT = b"Daadkvs autograder, SHA-256 of all earlier bytes: "
-_DIGEST_LENGTH = 64
-"""The zip file ends in this comment and a digest, by which a later run knows that nobody has edited it."""
 
 
 def deadline(total_seconds: float) -> float:
@@ -79,19 +74,7 @@ def pack(
         if requirements is not None:
             _add(archive, "requirements.txt", requirements, 0o600)
         _add(archive, PREPARED, json.dumps(prepared, indent=1).encode(), 0o600)
-        archive.comment = _COMMENT + bytes(_DIGEST_LENGTH)
-    return _with_digest(buffer.getvalue())
-
-
-def is_unchanged(archive: bytes) -> bool:
-    """Check whether `pack` returned exactly these bytes."""
-    return archive == _with_digest(archive)
-
-
-def _with_digest(archive: bytes) -> bytes:
-    """Replace the last bytes with a digest of the others."""
-    start = archive[:-_DIGEST_LENGTH]
-    return start + hashlib.sha256(start).hexdigest().encode()
+    return buffer.getvalue()
 
 
 def _add(archive: zipfile.ZipFile, name: str, data: bytes, mode: int) -> None:

@@ -1,4 +1,4 @@
-"""Saving a finding replaces only what an earlier search saved."""
+"""Saving a finding replaces neither another script nor a user's file."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from control.output_paths import OutputError
-from tools.grading.bug_search.report import check_folder, save
 from tools.grading.bug_search.runner import evaluate
+from tools.grading.bug_search.saving import save
 from tools.grading.bug_search.search import Finding
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
@@ -21,9 +20,10 @@ def finding(key: bytes) -> Finding:
     return Finding(trial.mark.violations[0], trial)
 
 
-def test_unchanged_files_are_replaced(tmp_path: Path) -> None:
-    assert save(finding(b"x"), tmp_path) == save(finding(b"y"), tmp_path) == tmp_path / "availability.txt"
-    assert (tmp_path / "availability.txt").read_text().endswith("get 5 y\n")
+def test_each_script_keeps_its_file(tmp_path: Path) -> None:
+    paths = [save(finding(key), tmp_path, "v1.0") for key in (b"x", b"y", b"x")]
+    assert [path.name for path in paths] == ["v1.0.txt", "v1.0-2.txt", "v1.0.txt"]
+    assert [path.read_text()[-2] for path in paths] == ["x", "y", "x"]
 
 
 @pytest.mark.parametrize("suffix", [".txt", ".out", ".html", ".stdout.log", ".stderr.log"])
@@ -31,11 +31,5 @@ def test_edited_file_keeps_its_name_and_its_neighbours(tmp_path: Path, suffix: s
     with save(finding(b"x"), tmp_path).with_suffix(suffix).open("a") as file:
         file.write("put 5 mine 1\n")
     before = {path: path.read_bytes() for path in tmp_path.glob("availability.*")}
-    check_folder(tmp_path, ())
-    assert save(finding(b"y"), tmp_path) == save(finding(b"z"), tmp_path) == tmp_path / "availability-2.txt"
+    assert save(finding(b"x"), tmp_path) == tmp_path / "availability-2.txt"
     assert {path: path.read_bytes() for path in tmp_path.glob("availability.*")} == before
-
-
-def test_saved_script_that_is_an_input_is_not_replaced(tmp_path: Path) -> None:
-    with pytest.raises(OutputError, match="an input"):
-        check_folder(tmp_path, [save(finding(b"x"), tmp_path)])

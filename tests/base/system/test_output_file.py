@@ -1,0 +1,94 @@
+"""Writing an output file never destroys the earlier one, nor changes who may read it."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import stat
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from base.system.output_file import write_file
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
+
+WRITER = """
+import resource, sys
+from base.system.output_file import write_file
+path, size, *limit = sys.argv[1:]
+if limit:
+    resource.setrlimit(resource.RLIMIT_FSIZE, (int(limit[0]),) * 2)  # fails like a full disk
+write_file(path, b"x" * int(size))
+"""
+EARLIER = b"the earlier content"
+
+
+def writer(path: Path | str, size: int, *limit: int) -> list[str]:
+    return [sys.executable, "-B", "-c", WRITER, *map(str, (path, size, *limit))]
+
+
+def errors_of(command: list) -> str:
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LIMIT_SECONDS).stderr
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    (tmp_path / "file").write_bytes(EARLIER)
+    return tmp_path / "file"
+
+
+@pytest.mark.parametrize("name", ["file", "new"])
+def test_failed_write_changes_nothing(file: Path, name: str) -> None:
+    assert errors_of(writer(file.with_name(name), 100, 50)).endswith(f"too large: '{file.with_name(name)}'\n")
+    assert (os.listdir(file.parent), file.read_bytes()) == (["file"], EARLIER)
+
+
+def test_link_mode_and_group_are_kept(file: Path) -> None:
+    (link := file.with_name("link")).symlink_to(file)
+    os.chown(file, *((4321, 4321) if os.geteuid() == 0 else (-1, max([os.getegid(), *os.getgroups()]))))
+    os.utime(file, (0, 0))
+    file.chmod(0o660)
+    before = file.stat()
+    write_file(link, b"new")
+    after = file.stat()
+    assert (link.is_symlink(), file.read_bytes(), stat.S_IMODE(after.st_mode)) == (True, b"new", 0o660)
+    assert (after.st_uid, after.st_gid) == (before.st_uid, before.st_gid) and after.st_mtime > 0
+    assert signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, ())
+
+
+@pytest.mark.skipif(os.geteuid() == 0, reason="not applicable: root may write everywhere")
+def test_permissions_of_file_and_folder(file: Path) -> None:
+    file.parent.chmod(0o500)
+    write_file(file, b"new")
+    file.parent.chmod(0o700)
+    file.chmod(0o400)
+    with pytest.raises(PermissionError):
+        write_file(file, b"newer")
+    assert file.read_bytes() == b"new"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("size", "limit", "expected"), [(3, 50, b"xxx"), (40, 50, b"x" * 40), (99, 50, EARLIER), (9, 5, EARLIER)]
+)
+def test_mount_point_is_written_in_place(file: Path, size: int, limit: int, expected: bytes) -> None:
+    (point := file.with_name("point")).touch()
+    mounted = ["sh", "-c", """exec unshare -Urm sh -c 'mount --bind "$0" "$1" && shift && exec "$@"' "$@" """, "sh"]
+    if errors_of([*mounted, file, point, "true"]):
+        pytest.skip("needs user namespaces")
+    assert bool(errors_of([*mounted, file, point, *writer(point, size, limit)])) == (expected == EARLIER)
+    assert (file.read_bytes(), sorted(os.listdir(file.parent))) == (expected, ["file", "point"])
+
+
+@pytest.mark.parametrize("is_blocking", [True, False])
+def test_stdout_may_be_a_socket(is_blocking: bool) -> None:
+    ours, theirs = socket.socketpair()
+    theirs.setblocking(is_blocking)
+    with ours, theirs, subprocess.Popen(writer("/dev/stdout", 3_000_000), cwd=ROOT, stdout=theirs.fileno()) as process:
+        theirs.close()
+        with ours.makefile("rb") as received:
+            assert len(received.read()) == 3_000_000
+    assert process.returncode == 0
