@@ -8,8 +8,8 @@ the lower layer of an overlay mount whose upper layer is in that tmpfs.
 In a user namespace, the kernel refuses a lower layer that has mount points below it, so one overlay of `/` won't do.
 Such a folder is rebuilt entry by entry instead: subfolders are mirrored in turn, and files are mounted read-only.
 
-If an overlay is refused for another reason (before Linux 5.11, or on some file systems), the real folder is mounted and
-reported as shared.
+If an overlay is refused for another reason (before Linux 5.11, or on some file systems), the real folder is mounted
+read-only, and reported.
 
 Writes reach the disk only in the paths that the view shares, and in the run's own folder, which the worker resets.
 """
@@ -43,9 +43,10 @@ _MAX_FILES = 1 << 18
 
 
 def enter_private_root(view: View, size: int) -> list[str]:
-    """Switch to a private file system that holds *size* bytes of writes. Return the writable folders it still shares.
+    """Switch to a private file system that holds *size* bytes of writes.
 
-    The caller must have its own mount namespace (`isolation.enter`). Raises OSError.
+    Return the writable folders that had to become read-only. The caller must have its own mount namespace
+    (`isolation.enter`). Raises OSError.
     """
     root = _PrivateRoot(view.mount_point, size)
     for rule in view.rules:
@@ -62,14 +63,14 @@ def enter_private_root(view: View, size: int) -> list[str]:
     for alias in view.aliases:
         alias.parent.mkdir(parents=True, exist_ok=True)
         alias.symlink_to(view.folder)
-    return sorted(root.shared)
+    return sorted(root.read_only)
 
 
 class _PrivateRoot:
     """A root folder under construction. Its methods take absolute paths of the machine's file system."""
 
     def __init__(self, mount_point: Path, size: int) -> None:
-        self.shared: set[str] = set()
+        self.read_only: set[str] = set()
         self._mounts = _mount_table()
         self._above_mounts = {"/"} | {str(parent) for path in self._mounts for parent in Path(path).parents}
         self._names = map(str, count())
@@ -96,7 +97,7 @@ class _PrivateRoot:
         """Cover a folder or a file with an empty one."""
         if os.path.isdir(path):
             mount(self._new_folder(0o1777), self._mount_point(path), flags=MS_BIND)
-            self.shared = {shared for shared in self.shared if not Path(shared).is_relative_to(path)}
+            self.read_only = {folder for folder in self.read_only if not Path(folder).is_relative_to(path)}
         else:
             self.replace_file(path, b"")
 
@@ -125,29 +126,29 @@ class _PrivateRoot:
         if path in _KERNEL_FOLDERS:
             self.bind(path, read_only=path != "/proc")
         elif self._mounts.get(path) == "autofs":  # Listing it would mount every network share.
-            self._share(path)
+            self._protect(path)
         elif path not in self._above_mounts:
             try:
                 self._overlay(path, mode)
             except OSError:
-                self._share(path)
+                self._protect(path)
         elif os.access(path, os.R_OK):
             mount(self._new_folder(mode), self._mount_point(path), flags=MS_BIND)
             for name in os.listdir(path):
                 self.mirror(os.path.join(path, name))
         else:
-            self._share(path)
+            self._protect(path)
 
     def _overlay(self, path: str, mode: int) -> None:
         lower = re.sub(r"[\\,:]", r"\\\g<0>", path)
         layers = f"lowerdir={lower},upperdir={self._new_folder(mode)},workdir={self._new_folder()},userxattr"
         mount("overlay", self._mount_point(path), "overlay", options=layers)
 
-    def _share(self, path: str) -> None:
-        """Fall back to the real folder, but still mirror what is mounted below it."""
-        self.bind(path)
+    def _protect(self, path: str) -> None:
+        """Mount the real folder read-only. That doesn't extend to the mounts below it, so mirror those."""
+        self.bind(path, read_only=True)
         if os.access(path, os.W_OK):
-            self.shared.add(path)
+            self.read_only.add(path)
         for child in {*self._mounts, *self._above_mounts} - {path}:
             if os.path.dirname(child) == path:
                 self.mirror(child)

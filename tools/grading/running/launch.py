@@ -21,8 +21,8 @@ from tools.grading.running.process_tree import has_children, reap
 from tools.grading.running.program import MAX_ERROR_LENGTH, Limits, Program, failed_start
 from tools.grading.running.view import View
 
-_MAX_SHARED = 20
-"""How many shared folders init reports, so that its message fits into one atomic write."""
+_MAX_READ_ONLY = 20
+"""How many read-only folders init reports, so that its message fits into one atomic write."""
 
 _MAX_FRAMES = 10
 """How much of a bug's traceback is reported, for the same reason."""
@@ -103,7 +103,7 @@ def _enter_namespaces(view: View, network: bool, limits: Limits, reports: int) -
         _run_gate(init)
     isolation.die_with_parent()
     isolation.mount_proc()
-    _report(reports, shared=enter_private_root(view, limits.memory)[:_MAX_SHARED])
+    _report(reports, read_only=enter_private_root(view, limits.memory)[:_MAX_READ_ONLY])
     if program := os.fork():
         _run_init(program, reports)
 

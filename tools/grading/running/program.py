@@ -98,6 +98,8 @@ class RunResult(NamedTuple):
     """How many processes it left running when it exited."""
     shared: tuple[str, ...] = ()
     """What it shared with other runs: folders, or "the network"."""
+    read_only: tuple[str, ...] = ()
+    """The folders in which it couldn't write, because the kernel refused an overlay."""
     may_buffer: bool = False
     """Whether killing it may have lost output that it had not flushed."""
     forked: bool = False

@@ -20,8 +20,13 @@ SYSTEM = (
     "/etc/resolv.conf",  # It is often a link into /run.
 )
 
-PREFIX_ENTRIES = ("bin", "sbin", "lib", "lib64", "libexec", "include", "pyvenv.cfg")
+MIXED_FOLDERS = ("/opt", "/usr/src", "/usr/local", "/usr/local/src")
+"""System folders that may hold courses beside the software, as in a container."""
+
+_PREFIX_ENTRIES = ("bin", "sbin", "lib", "lib64", "libexec", "include", "pyvenv.cfg")
 """What is software in a folder that also holds other files."""
+
+_SYSTEM_ENTRIES = (*_PREFIX_ENTRIES, "etc", "share", "ssl")
 
 _INSTALLATION_MARKS = ("lib", "libexec", "shims", "pkg/tool")
 """An installation has one of these folders. The last is Go's."""
@@ -38,6 +43,9 @@ _CACHE = re.compile(
     re.VERBOSE,
 )
 
+_MODULE_SUFFIXES = (".py", ".js", ".rb", ".pm", ".class", ".so")
+"""Programs refer to such files without the suffix."""
+
 _MAX_SCRIPT_BYTES = 16 << 10
 
 
@@ -51,7 +59,7 @@ def software_in(folder: str, occupied: Collection[str]) -> Iterator[str]:
     yield from installation(folder, occupied)
     with suppress(OSError), os.scandir(folder) as entries:
         for link in [entry.path for entry in entries if entry.is_symlink()]:
-            if not is_system(target := os.path.realpath(link)) and os.path.isfile(target):
+            if not _is_always_visible(target := os.path.realpath(link)) and os.path.isfile(target):
                 yield link
                 yield from installation(os.path.dirname(target), occupied)
 
@@ -60,21 +68,23 @@ def installation(folder: str, occupied: Collection[str]) -> Iterator[str]:
     """Yield what the programs in a folder need: for `jdk/bin`, that is `jdk`. It may be nothing."""
     is_bin = os.path.basename(folder.rstrip("/")) in ("bin", "shims")
     prefix = Path(folder).parent if is_bin else Path(folder)
-    if not any(os.path.isdir(prefix / mark) for mark in _INSTALLATION_MARKS):
+    if not _is_installation(prefix):
         return
     if os.path.realpath(prefix) not in occupied and prefix.name != ".local":  # Its `share` has the user's data.
         yield str(prefix)
     elif is_bin:
-        yield from (str(prefix / name) for name in PREFIX_ENTRIES)
+        yield from (str(prefix / name) for name in _PREFIX_ENTRIES)
     for base in re.findall(r"(?m)^home *= *(/.*)", _read(prefix / "pyvenv.cfg")):
         if not os.path.exists(Path(base).parent / "pyvenv.cfg"):
             yield from installation(base, occupied)
     yield from (path for path in _editable_packages(prefix) if os.path.realpath(path) not in occupied)
 
 
-def is_system(path: str) -> bool:
-    """Check whether a resolved path is in a system folder."""
-    return f"/{path[1:].partition('/')[0]}" in SYSTEM
+def software_entries(folder: str) -> Iterator[str]:
+    """Yield those entries of one of the `MIXED_FOLDERS` that are evidently software."""
+    for entry in _entries(folder):
+        if entry.name in _SYSTEM_ENTRIES or (os.path.isdir(entry / "bin") and _is_installation(entry)):
+            yield str(entry)
 
 
 def paths_in(texts: Iterable[str]) -> Iterator[str]:
@@ -103,8 +113,21 @@ def paths_in_script(path: str) -> Iterator[str]:
     """Yield the paths in a script's `#!` line and, if it is a shell script, in its code."""
     text = shebang(Path(path)) or ""
     if path.endswith(".sh") or re.search(r"sh\b", text):
-        text += "\n" + re.sub(r"(?<!\S)#.*", "", _read(Path(path)))
+        text += "\n" + _without_comments(_read(Path(path)))
     return paths_in([text])
+
+
+def used_neighbours(script: str, occupied: Collection[str]) -> Iterator[str]:
+    """Yield the entries of a script's folder that its code mentions, or that of a mentioned file, except *occupied*."""
+    unused = {entry for entry in _entries(os.path.dirname(script)) if os.path.realpath(entry) not in occupied}
+    unread = [Path(script)]
+    while unread:
+        code = _without_comments(_read(unread.pop()))
+        words = {word for pattern in (r"[\w.*+-]+", r"[\w$]+", r'(?<=/)[^/"\n]+') for word in re.findall(pattern, code)}
+        used = {entry for entry in unused if not words.isdisjoint(_names_of(entry))}
+        unused -= used
+        unread += [entry for entry in used if entry.suffix in _MODULE_SUFFIXES or is_script(str(entry))]
+        yield from map(str, used)
 
 
 def caches_in(texts: Iterable[str]) -> set[str]:
@@ -120,6 +143,33 @@ def shebang(program: Path) -> str | None:
         if file.read(2) == b"#!":
             return os.fsdecode(file.readline(512).removesuffix(b"\n"))
     return None
+
+
+def _is_installation(prefix: Path) -> bool:
+    return any(os.path.isdir(prefix / mark) for mark in _INSTALLATION_MARKS)
+
+
+def _is_always_visible(path: str) -> bool:
+    is_mixed = any(path.startswith(f"{folder}/") for folder in MIXED_FOLDERS)
+    return f"/{path[1:].partition('/')[0]}" in SYSTEM and not is_mixed
+
+
+def _names_of(entry: Path) -> list[str]:
+    """List the words by which code may refer to a file or folder."""
+    if entry.suffix in _MODULE_SUFFIXES:
+        return [entry.name, entry.name.partition(".")[0]]
+    return [entry.name, "*.jar"] if entry.suffix == ".jar" else [entry.name]
+
+
+def _without_comments(code: str) -> str:
+    return re.sub(r"(?<!\S)#.*", "", code)
+
+
+def _entries(folder: str) -> list[Path]:
+    try:
+        return [*Path(folder).iterdir()]
+    except OSError:
+        return []
 
 
 def _editable_packages(prefix: Path) -> Iterator[str]:

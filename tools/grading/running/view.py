@@ -31,8 +31,8 @@ from tools.grading.running import software
 TEMPORARY = tuple(os.path.realpath(path) for path in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(path))
 """Programs write here regardless of TMPDIR."""
 
-_MIXED_FOLDERS = ("/opt", "/usr/src", "/usr/share", "/usr/local", "/usr/local/src", "/usr/local/share")
-"""System folders that may hold a course beside the software, as in a container."""
+_DATA_FOLDERS = ("/usr/share", "/usr/local/share")
+"""A course in one of these is hidden. Its neighbours can't be told from the system's data, so they stay visible."""
 
 _PROJECT_PARTS = (
     "bin",
@@ -59,7 +59,7 @@ class Access(Enum):
     HIDDEN = auto()
     """It is empty or missing."""
     PRIVATE = auto()
-    """It is visible, and writes to it are discarded."""
+    """It is visible, and writes to it are discarded or refused."""
     SHARED = auto()
     """Writes to it reach the disk."""
 
@@ -88,8 +88,22 @@ class View(NamedTuple):
     """Other paths that lead to `folder`."""
 
 
+class _Settings(NamedTuple):
+    """The resolved paths that the teacher's commands lead to."""
+
+    named: set[str]
+    files: set[str]
+    """The files among `named`, and the programs that the commands find on PATH."""
+    wrapped: set[str]
+    """The paths in those `files` that are scripts."""
+    scripts: set[str]
+    """The scripts among `files` and `wrapped`."""
+    spellings: list[str]
+    """`named` and `wrapped`, as they were written."""
+
+
 class GradingPolicy:
-    """Makes the rules for graded programs."""
+    """Makes the rules for graded programs, with one method for each row of the table in docs/sandbox.md."""
 
     def __init__(self, confidential: Collection[str], home: str, variables: Mapping[str, str]) -> None:
         """Hide the resolved *confidential* paths, and show the toolchains that the inherited *variables* name.
@@ -103,55 +117,106 @@ class GradingPolicy:
             teachers.add(os.getcwd())
         self._occupied = {str(folder) for path in map(Path, teachers) for folder in (path, *path.parents)}
         self._too_wide = {*TEMPORARY, *(str(folder) for path in self._empty for folder in Path(path).parents)}
-        self._hidden = {*confidential, *filter(_is_course_in_system, self._occupied)}
+        self._hidden = {*confidential, *(path for path in self._occupied if os.path.dirname(path) in _DATA_FOLDERS)}
 
-    def rules(self, commands: Sequence[str], program: Path, origin: Path | None, caches: Iterable[Rule]) -> list[Rule]:
+    def rules(
+        self,
+        commands: Sequence[str],
+        program: Path,
+        packages: Iterable[str],
+        origin: Path | None,
+        caches: Iterable[Rule],
+    ) -> list[Rule]:
         """Return the rules for the submission *origin*, or without one for a program that runs in place.
 
-        *commands* are the teacher's arguments and shell commands. *program* is the file that is executed.
+        *commands* are the teacher's arguments and shell commands. *program* is the file that is executed, and
+        *packages* are the folders that it may import from.
         """
-        named = _resolve(software.paths_in(commands)) - self._too_wide
-        files = {*filter(os.path.isfile, named), *_resolve(software.programs_in(commands))}
-        scripts = {*filter(software.is_script, files)}
-        wrapped = _resolve(path for script in scripts for path in software.paths_in_script(script)) - self._occupied
-        scripts |= {*filter(software.is_script, wrapped)}
-        own = {str(origin)} if origin else self._projects(named | (wrapped & scripts))
-        installations = [folder for file in files | wrapped for folder in self._installations_of(file)]
-        needed = _resolve([*wrapped, *installations, *self._interpreter_of(program)])
-        needed |= {os.path.dirname(script) for script in scripts if not os.path.islink(script)} - self._occupied
-        shown = _rules(Access.PRIVATE, self._software | needed | named)
-        hidden = _rules(Access.HIDDEN, self._hidden)
-        forced = [*_rules(Access.HIDDEN, self._empty - named), *_rules(Access.PRIVATE, own), *caches]
-        return _merge([Rule("/", Access.HIDDEN), *shown, *hidden, *_rules(Access.PRIVATE, files)], forced)
+        settings = self._read_settings(commands)
+        wanted = [
+            Rule("/", Access.HIDDEN),
+            *self._system,
+            *_rules(Access.PRIVATE, self._toolchains | self._interpreter_of(program)),
+            *_rules(Access.PRIVATE, self._python_environment | _resolve(packages)),
+            *_rules(Access.PRIVATE, self._folders_in_variables),
+            *_rules(Access.PRIVATE, self._paths_in_settings(settings)),
+            *_rules(Access.HIDDEN, self._hidden),
+            *_rules(Access.PRIVATE, settings.files),  # A command may name even one of the teacher's files.
+        ]
+        forced = [
+            *_rules(Access.HIDDEN, self._empty - settings.named),
+            *_rules(Access.PRIVATE, self._own_files(origin, settings)),
+            *caches,
+        ]
+        return _merge(wanted, forced, [*settings.spellings, *software.paths_in(self._variables.values())])
+
+    def _own_files(self, origin: Path | None, settings: _Settings) -> set[str]:
+        """Return the submission, or else the projects of those paths that aren't visible as part of the system."""
+        if origin:
+            return {str(origin)}
+        system = {rule.path: rule for rule in (*self._system, *_rules(Access.HIDDEN, self._hidden))}
+        paths = settings.named | (settings.wrapped & settings.scripts)
+        return {self._project_of(path) for path in paths if _access_to(path, system) is not Access.PRIVATE}
 
     @cached_property
-    def _software(self) -> set[str]:
-        found = [*software.SYSTEM]
-        for folder in (*self._variables.get("PATH", "").split(":"), f"{sys.prefix}/bin", f"{sys.base_prefix}/bin"):
-            if os.path.isabs(folder):
-                found += software.software_in(folder, self._occupied)
-        others = _resolve(software.paths_in(value for name, value in self._variables.items() if name != "PATH"))
-        return _resolve(found) | others - self._occupied
+    def _system(self) -> list[Rule]:
+        """Show the system folders. If one such as /opt holds the course, it may hold others: show only its software."""
+        mixed = self._occupied.intersection(software.MIXED_FOLDERS)
+        entries = _resolve(entry for folder in mixed for entry in software.software_entries(folder)) - self._occupied
+        return [*_rules(Access.PRIVATE, _resolve(software.SYSTEM) | entries), *_rules(Access.HIDDEN, mixed)]
 
-    def _interpreter_of(self, program: Path) -> Iterator[str]:
-        """Yield the interpreter in a student's `#!` line, with its installation. No other program qualifies."""
+    @cached_property
+    def _toolchains(self) -> set[str]:
+        return self._software_in(self._variables.get("PATH", "").split(":"))
+
+    @cached_property
+    def _python_environment(self) -> set[str]:
+        """Return the environment of Daadkvs. That of `--python` is on PATH, or in the command."""
+        return self._software_in([f"{sys.prefix}/bin", f"{sys.base_prefix}/bin"])
+
+    @cached_property
+    def _folders_in_variables(self) -> set[str]:
+        values = [value for name, value in self._variables.items() if name != "PATH"]
+        return _resolve(software.paths_in(values)) - self._occupied
+
+    def _paths_in_settings(self, settings: _Settings) -> set[str]:
+        programs = settings.files | settings.wrapped
+        installations = _resolve(folder for file in programs for folder in self._installations_of(file))
+        neighbours = _resolve(path for script in settings.scripts for path in self._neighbours_of(script))
+        return settings.named | settings.wrapped | installations | (neighbours - self._occupied)
+
+    def _read_settings(self, commands: Sequence[str]) -> _Settings:
+        in_commands = [*software.paths_in(commands)]
+        named = _resolve(in_commands) - self._too_wide
+        files = {*filter(os.path.isfile, named), *_resolve(software.programs_in(commands))}
+        in_scripts = [path for file in filter(software.is_script, files) for path in software.paths_in_script(file)]
+        wrapped = _resolve(in_scripts) - self._occupied
+        scripts = {*filter(software.is_script, files | wrapped)}
+        return _Settings(named, files, wrapped, scripts, in_commands + in_scripts)
+
+    def _neighbours_of(self, script: str) -> Iterable[str]:
+        """Return a script's folder. If the teacher's files are in there too, return only what the script uses."""
+        if os.path.islink(script):
+            return ()
+        folder = os.path.dirname(script)
+        return software.used_neighbours(script, self._occupied) if folder in self._occupied else [folder]
+
+    def _software_in(self, folders: Iterable[str]) -> set[str]:
+        absolute = filter(os.path.isabs, folders)
+        return _resolve(path for folder in absolute for path in software.software_in(folder, self._occupied))
+
+    def _interpreter_of(self, program: Path) -> set[str]:
+        """Return the interpreter in a student's `#!` line, with its installation. No other program qualifies."""
         for path in software.paths_in((software.shebang(program) or "").split()[:1]):
             if _INTERPRETER.fullmatch(Path(path).name) and (installations := [*self._installations_of(path)]):
-                yield from (path, *installations)
+                return _resolve([path, *installations])
+        return set()
 
     def _installations_of(self, file: str) -> Iterator[str]:
         """Yield the installation of a program, and that of its target if it is a link."""
         for path in filter(os.path.isfile, {file, os.path.realpath(file)}):
             if os.access(path, os.X_OK):
                 yield from software.installation(os.path.dirname(path), self._occupied)
-
-    def _projects(self, paths: Iterable[str]) -> set[str]:
-        """Return the projects of those paths that aren't visible as part of the system."""
-        return {
-            self._project_of(path)
-            for path in paths
-            if not software.is_system(path) or not self._hidden.isdisjoint(_ancestors(path))
-        }
 
     def _project_of(self, path: str) -> str:
         """Return the folder that a program in place may use: for `kvs/target/release/master`, that is `kvs`."""
@@ -170,7 +235,8 @@ def author_rules(
 
     *texts* are the arguments, variables and link targets that may name paths there. *mounts* put the copy in place.
     """
-    named = _resolve(software.paths_in([*texts, sys.prefix, sys.base_prefix, *sys.path]))
+    spellings = [*software.paths_in([*texts, sys.prefix, sys.base_prefix, *sys.path])]
+    named = _resolve(spellings)
     if project:
         named |= _resolve(os.path.normpath(project / text) for text in texts if text.startswith("../"))
         named.add(str(project))
@@ -179,7 +245,7 @@ def author_rules(
     writable = {home, str(project.parent)} if project else {home}
     forced = [*_rules(Access.HIDDEN, TEMPORARY), *_rules(Access.PRIVATE, writable), *_rules(Access.HIDDEN, hidden)]
     inside = {path for path in nearby if project and Path(path).is_relative_to(project)}  # The copy has these.
-    return _merge(_rules(Access.PRIVATE, {"/", *nearby} - inside), [*forced, *mounts])
+    return _merge(_rules(Access.PRIVATE, {"/", *nearby} - inside), [*forced, *mounts], spellings)
 
 
 def cache_rules(caches: Iterable[str], access: Access) -> list[Rule]:
@@ -221,14 +287,24 @@ def _rules(access: Access, paths: Iterable[str]) -> list[Rule]:
     return [Rule(path, access) for path in paths]
 
 
-def _merge(wanted: Sequence[Rule], forced: Sequence[Rule]) -> list[Rule]:
-    """Sort rules, of which the last for a path wins. Drop the *wanted* ones that change nothing."""
+def _merge(wanted: Sequence[Rule], forced: Sequence[Rule], spellings: Iterable[str]) -> list[Rule]:
+    """Sort rules, of which the last for a path wins. Drop the *wanted* ones that change nothing.
+
+    The path `/a/../b` leads nowhere without `/a`, so such folders in the *spellings* exist, if only as empty ones.
+    """
     kept: dict[str, Rule] = {}
     for path, rule in sorted({rule.path: rule for rule in (*wanted, *forced)}.items()):
-        outer = next((kept[parent].access for parent in _ancestors(path) if parent in kept), None)
-        if rule.access is not outer or rule in forced:
+        if rule.access is not _access_to(path, kept) or rule in forced:
             kept[path] = rule
-    return [*kept.values()]
+    steps = [step for path in map(Path, spellings) for step in (path, *path.parents)]
+    for folder in {os.path.realpath(step.parent) for step in steps if step.name == ".."}:
+        if _access_to(folder, kept) is Access.HIDDEN:
+            kept[folder] = Rule(folder, Access.HIDDEN)
+    return [kept[path] for path in sorted(kept)]
+
+
+def _access_to(path: str, rules: Mapping[str, Rule]) -> Access | None:
+    return next((rules[nearest].access for nearest in (path, *_ancestors(path)) if nearest in rules), None)
 
 
 def _ancestors(path: str) -> Iterator[str]:
@@ -246,12 +322,6 @@ def _resolve(paths: Iterable[str]) -> set[str]:
         if link:
             resolved |= _resolve([str(link.parent / link.readlink() / path.relative_to(link))])
     return resolved
-
-
-def _is_course_in_system(occupied: str) -> bool:
-    """Check whether a folder with the teacher's files in it is one such as /opt/course."""
-    parent, name = os.path.split(occupied)
-    return parent in _MIXED_FOLDERS and occupied not in _MIXED_FOLDERS and name not in software.PREFIX_ENTRIES
 
 
 def _outermost_in_temporary(path: str) -> str:

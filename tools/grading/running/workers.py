@@ -108,6 +108,7 @@ class Workers:
         self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit, self.folder)
         self._workers: dict[int, _Worker] = {}  # by socket descriptor
         self._shared: set[str] = set()
+        self._read_only: set[str] = set()
         self._shortage = ""  # why programs no longer run in parallel
 
     def __enter__(self) -> Workers:
@@ -188,6 +189,7 @@ class Workers:
                     continue
                 poller.unregister(fd)
                 self._shared.update(message.shared)
+                self._read_only.update(message.read_only)
                 if fd in self._workers:
                     idle.append(fd)
                 if job := schedule.finish(fd, message):
@@ -205,8 +207,11 @@ class Workers:
 
     @property
     def notes(self) -> list[str]:
-        """Describe what the runs have shared, and why they didn't run in parallel."""
+        """Describe what the runs have shared or couldn't write to, and why they didn't run in parallel."""
         notes = [f"note: programs ran one at a time, because {self._shortage}"] if self._shortage else []
+        if self._read_only:
+            names = listed(sorted(self._read_only))
+            notes.append(f"note: programs couldn't write to {names}, because the kernel refuses an overlay there")
         if not self._shared:
             return notes
         note = f"note: the runs shared {listed(sorted(self._shared))}, so they could affect each other"

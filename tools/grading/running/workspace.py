@@ -261,7 +261,7 @@ class Workspace:
 
     def _run_isolated(self, job: Job) -> RunResult:
         self._set_up(job)
-        protected = not (self._config.inherit and self._real_home in self._trial.shared) and self._real_home
+        protected = not (self._config.inherit and self._real_home in self._trial.read_only) and self._real_home
         variables = self._test_variables(inherit_home=bool(protected))
         view = self._view_for(job, protected or str(self._private_home))
         for link in self._linked_environments(job):  # At the project's own path, it would lead to itself.
@@ -321,7 +321,7 @@ class Workspace:
         return self._latest_view[key]
 
     def _grading_rules(self, job: Job) -> list[Rule]:
-        commands = [*job.command, job.build, *job.packages]
+        commands = [*job.command, job.build]
         caches = caches_in([*commands, *(f"{name}='{value}'" for name, value in self._inherited.items())])
         for cache in caches if job.builds else ():
             with suppress(OSError):  # It exists, or else the build will report the problem.
@@ -329,7 +329,7 @@ class Workspace:
                 if self._owner:
                     os.chown(cache, *self._owner)
         rules = cache_rules(caches, Access.SHARED if job.builds else Access.PRIVATE)
-        return self._policy.rules(commands, self._copy.path / job.cwd / job.command[0], job.origin, rules)
+        return self._policy.rules(commands, self._copy.path / job.cwd / job.command[0], job.packages, job.origin, rules)
 
     def _author_rules(self, job: Job, home: str) -> list[Rule]:
         cwd = self._copy.path / job.cwd

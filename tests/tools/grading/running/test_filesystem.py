@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -72,9 +73,13 @@ def test_fallback_without_overlays(tests: Path, tmp_path: Path) -> None:
         mount -t overlay overlay -o lowerdir=lower,upperdir=u1,workdir=w1,userxattr middle
         mount -t overlay overlay -o lowerdir=middle,upperdir=u2,workdir=w2,userxattr /media
     """
-    options = [*twins(tmp_path, stateful("../../data", "~root/data")), "--master", "env X=/media/x ./master"]
-    done = grade(tests, *options, "--fail-under", "100", "--quiet", wrapper=machine(tmp_path, setup))
-    assert (done.returncode, done.stderr) == (0, "note: the runs shared /media/x, so they could affect each other\n")
+    setup += "echo a:b > /media/x/answer; mkdir /media/x/m; mount -t tmpfs tmpfs /media/x/m; mkdir /media/y\n"
+    program = stateful("../../data", "~root/data", "/media/x/m/data").replace("echo a:b", "cat /media/x/answer")
+    program += "for path in /media/x/answer /media/y/data; do ! (echo >> $path) 2>&- || echo wrote $path; done\n"
+    options = [*twins(tmp_path, program), "--master", "env X=/media/x:/media/y ./master", "--json", "-"]
+    done = grade(tests, *options, wrapper=machine(tmp_path, setup))
+    assert done.stderr == "note: programs couldn't write to /media/y, because the kernel refuses an overlay there\n"
+    assert [one["tests"][0]["passed"] for one in json.loads(done.stdout)["submissions"]] == [True, True]
 
 
 @pytest.mark.long

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from support.grades import CORRECT, SCRIPT, SHELL, UNSHARE, hand_in, marks, require_namespaces, scores
 
+from base.environment import ROOT
+
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:
@@ -101,16 +103,51 @@ def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_course_in_a_system_folder(tmp_path: Path) -> None:
+@pytest.mark.parametrize("system", ["/opt", "/usr/src", "/usr/local"])
+def test_course_in_a_system_folder(tmp_path: Path, system: str) -> None:
     require_namespaces()
-    hand_in(tmp_path / "opt", {"course/tests/one.txt": SCRIPT, "course/marks.csv": "x", "jdk/release": "x"})
-    program = "#!/bin/sh\ncat /opt/course/marks.csv; test -s /opt/jdk/release && echo a:b\n"
-    hand_in(tmp_path / "opt", {"course/ann/master": program})
-    if any(Path(path).resolve().is_relative_to("/opt") for path in (sys.executable, __file__)):
-        pytest.skip("the test covers /opt")
-    wrapper = [*UNSHARE, "sh", "-ec", 'mount --bind "$0" /opt; exec "$@"', str(tmp_path / "opt")]
-    options = ["--submissions", "/opt/course/ann"]
-    assert scores(Path("/opt/course/tests"), *options, wrapper=wrapper, TMPDIR=str(tmp_path)) == {"ann": 1}
+    if not os.path.isdir(system) or any(Path(path).resolve().is_relative_to(system) for path in (sys.executable, ROOT)):
+        pytest.skip(f"the test covers {system}")
+    shown = ["jdk/bin/java", "jdk/lib/x", "jdk/release", "java/release", "share/x", "tools/on-path", "jars/named.jar"]
+    shown += ["gradle/8/bin/gradle", "gradle/8/lib/x"]
+    hidden = ["course/marks.csv", "exam/tests/one.txt", "exam/lib/x", "marks.csv", "jars/notes"]
+    root = hand_in(tmp_path / "system", {"course/tests/one.txt": SCRIPT})
+    (root / "java").symlink_to(hand_in(root / "jdk", {}).name)
+    create(root, *shown, *hidden)
+    (root / "tools/gradle").symlink_to(f"{system}/gradle/8/bin/gradle")
+    wrapper = [*UNSHARE, "sh", "-ec", f'mount --bind "$0" {system}; cd {system}/course; exec "$@"', str(root)]
+    paths = ([Path(system, name) for name in names] for names in (shown, hidden))
+    options = ["--master", f"env JAR={system}/jars/named.jar ./master"]
+    check_view(root / "course/tests", *paths, *options, wrapper=wrapper, PATH=f"{system}/tools:{os.environ['PATH']}")
+
+
+@pytest.mark.long
+def test_launcher_in_the_course_folder(tests: Path, tmp_path: Path) -> None:
+    """It brings what it uses, but not the rest of the course."""
+    launcher = """\
+#!/bin/sh
+here=$(dirname "$0")  # unlike solution
+for word in tests "$here"/*.jar "$here/my data"; do :; done
+exec python3 "$here/harness.py"
+"""
+    harness = "import os, helpers.start, settings\nos.execv('./master', ['master'])\n"
+    code = {"run.sh": launcher, "harness.py": harness, "helpers/start.py": "", "settings.py": "NAME = 'ports.json'\n"}
+    hand_in(tmp_path, code)
+    shown = create(tmp_path, "ports.json", "gson.jar", "my data/x")
+    hidden = create(tmp_path, "solution/master.py", "private-tests/one.txt", "in/bob/master", "old-marks.csv", ".netrc")
+    check_view(tests, shown, [*hidden, tests / "one.txt"], "--master", tmp_path / "run.sh")
+
+
+@pytest.mark.long
+def test_paths_through_a_hidden_folder(tests: Path, tmp_path: Path) -> None:
+    venv.create(tmp_path / "env", symlinks=True)
+    hidden = create(tmp_path, "a/notes", "b/notes", "c/notes", "d/notes")
+    create(tmp_path, "lib.jar", "tools/tool", "jdk/release")
+    shown = [tmp_path / name for name in ("a/../lib.jar", "b/../tools/tool", "c/../jdk/release")]
+    variables = {"PATH": f"{os.environ['PATH']}:{shown[1].parent}", "JAVA_HOME": str(shown[2].parent)}
+    check_view(tests, shown, hidden, "--master", f"env JAR={shown[0]} ./master", **variables)
+    bob = hand_in(tmp_path / "bob", {"master.py": CORRECT})
+    assert scores(tests, "--submissions", bob, "--python", tmp_path / "d/../env/bin/python") == {"bob": 1}
 
 
 @pytest.mark.long
