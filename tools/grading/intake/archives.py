@@ -7,6 +7,7 @@ one, and are kept only if they point into the target. Sockets, FIFOs and devices
 from __future__ import annotations
 
 import errno
+import io
 import os
 import re
 import shutil
@@ -18,13 +19,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from base.system.text import read_file
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import shortage
 
 _SUFFIX = re.compile(r"\.(zip|tar|tgz|tar\.(gz|bz2|xz)|rar|7z)$", re.IGNORECASE)
 """RAR and 7z can't be unpacked, but recognising them gives a clearer error than executing them."""
 
+_XZ_MAGIC = b"\xfd7zXZ\0"
 _ZIP_UTF8_FLAG = 0x800
+_MAX_BYTES = 1 << 30
 _MAX_LINK_BYTES = 4096
 _MAX_PADDING_BYTES = 16 << 20
 
@@ -61,7 +65,7 @@ def stem(name: str) -> str:
 class Unpacker:
     """Unpacks archives against one budget, so that nesting them doesn't multiply the limit."""
 
-    def __init__(self, max_bytes: int = 1 << 30, max_files: int = 100_000) -> None:
+    def __init__(self, max_bytes: int = _MAX_BYTES, max_files: int = 100_000) -> None:
         self._max_bytes, self._max_files = max_bytes, max_files
         self._bytes = self._files = 0
 
@@ -113,7 +117,7 @@ def _members(archive: Path) -> Iterator[_Member]:
 
 
 def _tar_members(path: Path) -> Iterator[_Member]:
-    with tarfile.open(path) as archive:
+    with tarfile.open(path, fileobj=_without_xz_padding(path)) as archive:
         sizes: dict[str, int] = {}
         for info in archive:
             if info.isdir():
@@ -124,6 +128,15 @@ def _tar_members(path: Path) -> Iterator[_Member]:
                 sizes[info.name] = sizes[info.linkname] if info.islnk() else info.size
                 yield _Member(info.name, sizes[info.name], info.mode, archive.extractfile(info))
         _check_end(archive)
+
+
+def _without_xz_padding(path: Path) -> IO[bytes] | None:
+    """Return the content of an xz file that ends in zeros, without them. `lzma` would take them for another stream."""
+    with path.open("rb") as file:
+        is_xz = file.read(len(_XZ_MAGIC)) == _XZ_MAGIC
+        file.seek(-1, os.SEEK_END)
+        is_padded = is_xz and file.read() == b"\0"
+    return io.BytesIO(read_file(path, _MAX_BYTES).rstrip(b"\0")) if is_padded else None
 
 
 def _check_end(archive: tarfile.TarFile) -> None:

@@ -65,6 +65,16 @@ def test_no_flipped_bit_changes_the_files(tmp_path: Path, compression: str) -> N
             assert {path.name: path.read_text("latin-1") for path in target.iterdir()} == files
 
 
+@pytest.mark.parametrize("compression", ["gz", "bz2", "xz"])
+@pytest.mark.parametrize("padding", [4, 12, 512, 10_000])
+def test_padding(tmp_path: Path, compression: str, padding: int) -> None:
+    """bsdtar pads what it writes to a pipe with zeros. They must not make up for a missing end."""
+    data = tarred({"master.py": "pass"}, compression=compression)
+    assert (unpack(tmp_path, data + bytes(padding)) / "master.py").read_text() == "pass"
+    with pytest.raises(ArchiveError):
+        unpack(tmp_path, data[:-8] + bytes(padding), name="cut")
+
+
 @pytest.mark.parametrize("header", [b"x" * 512, bytes(512), None], ids=["garbage", "zeros", "cut off"])
 @pytest.mark.parametrize("at", [0, 1024])
 def test_damaged_tar_header(tmp_path: Path, header: bytes | None, at: int) -> None:
