@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 from collections.abc import Callable, Iterator, Sequence
 from fnmatch import fnmatch
 from glob import glob
@@ -23,7 +24,7 @@ from typing import NamedTuple
 from base.system.display import listed
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.running.folders import student_entries, visible_entries
+from tools.grading.running.folders import student_entries, visible_entries, walk
 from tools.grading.running.software import shebang
 
 PROGRAMS = ("master", "master.py")
@@ -47,6 +48,9 @@ _BUILD_FILES = {
 
 _UNPACKED = "__unpacked_"
 """An archive is unpacked beside itself, into a folder with this prefix."""
+
+_BOILERPLATE = re.compile(r"(?is).*/(__MACOSX/.*|\._[^/]*|\.DS_Store|desktop\.ini|thumbs\.db|\.git(ignore|attributes))")
+"""The paths of files that hold none of a student's work. Any other hidden file or folder may."""
 
 _MAX_DEPTH = 10
 _MAX_NAMED = 4
@@ -73,6 +77,7 @@ class Locator:
     """Searches one submission. Its methods raise OSError."""
 
     def __init__(self, folder: Path, rules: SubmissionSettings) -> None:
+        self._top = folder
         self._rules = rules
         self._unpacker = Unpacker()
         self._unpacked: dict[Path, Path] = {}
@@ -83,8 +88,11 @@ class Locator:
         """The submission without the folders and archives that merely wrap it."""
 
     def is_empty(self) -> bool:
-        """Check whether the submission has no file with any content."""
-        return not any(self._levels(_nonempty_files)) and not self._is_too_deep
+        """Check whether the submission has no file with any content, not even where the search doesn't look."""
+        files = [(Path(path), status) for path, status in walk(self._top) if not _BOILERPLATE.fullmatch(path)]
+        return not any(
+            status.st_size and not stat.S_ISDIR(status.st_mode) and path not in self._unpacked for path, status in files
+        )
 
     def locate(self) -> Location:
         """Apply the rule."""
@@ -215,11 +223,6 @@ def _patterns(commands: str) -> Iterator[str]:
             yield argument
             if "/" not in argument:  # a Java class or a Python module
                 yield from (argument.replace(".", "/") + suffix for suffix in (".java", ".class", ".py"))
-
-
-def _nonempty_files(folder: Path) -> list[Path]:
-    files = [*student_entries(folder), *folder.glob("__*.py")]
-    return [path for path in files if path.is_symlink() or (path.is_file() and path.stat().st_size)]
 
 
 def _programs(folder: Path) -> list[Path]:

@@ -8,7 +8,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, marks, scores, tarred, zipped
+from support.grades import CORRECT, SCRIPT, SHELL, Files, grade, hand_in, marks, scores, tarred, zipped
+
+from tools.grading.intake.locator import Locator
+from tools.grading.judging.settings import SubmissionSettings
 
 
 @pytest.fixture
@@ -43,6 +46,23 @@ def test_program_is_found(tests: Path, tmp_path: Path) -> None:
     assert {name: (result["score"], " ".join(result["notes"])) for name, result in results.items()} == {
         name: (1, note) for name, (_, note) in FOUND.items()
     }
+
+
+@pytest.mark.parametrize(
+    ("files", "is_empty"),
+    [
+        ({".kvs/master.py": CORRECT}, False),
+        ({"__kvs/src/Master.java": "class"}, False),
+        ({".master.py": CORRECT}, False),
+        ({".git/objects/a": "work"}, False),
+        ({"kvs/.keep": "", ".old/master.py": CORRECT}, False),
+        ({"kvs.zip": zipped({"kvs/.src/master.py": CORRECT})}, False),
+        ({".kvs/master.py": "", ".gitignore": "*.pyc", "kvs/Thumbs.db": "x"}, True),
+        ({"kvs.zip": zipped({"kvs/.DS_Store": "x", "kvs/._a": "x", "__MACOSX/kvs/a": "x"})}, True),
+    ],
+)
+def test_hidden_work_is_not_empty(tmp_path: Path, files: Files, is_empty: bool) -> None:
+    assert Locator(hand_in(tmp_path, files), SubmissionSettings()).is_empty() == is_empty
 
 
 @pytest.mark.long
