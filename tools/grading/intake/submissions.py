@@ -30,7 +30,7 @@ from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_n
 from tools.grading.intake.own_project import copy_project
 from tools.grading.intake.platforms import Account
 from tools.grading.intake.uploads import make_scripts_executable, remove_mac_metadata, repair_line_endings
-from tools.grading.judging.crashes import failure_lines
+from tools.grading.judging.crashes import failure_lines, plain_text
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
@@ -328,7 +328,7 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
         folders.remove(folder)
         return submission.ungraded(failure)
     build = submission.rules.build
-    log = result.stdout.decode("utf-8", "replace")
+    log = plain_text(result.stdout)
     if (omitted := len(log) - _BUILD_LOG_CHARACTERS) > 0:
         log = f"… ({omitted:,} earlier characters)\n{log[omitted:]}"
     submission = replace(submission, built=log)
@@ -388,7 +388,7 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
             break
     else:
         missing = " or ".join(name.removeprefix("./") for name in wanted)
-        present = abbreviate([path.name for path in folders.visible_entries(cwd)])
+        present = abbreviate([path.name for path in folders.visible_entries(cwd) or sorted(cwd.iterdir())])
         raise SubmissionError(f"there is no {missing} in it{present and ', only '}{present}")
     if _leads_outside(cwd / program, submission):
         raise SubmissionError(f"{program} is a link to a file outside the submission")

@@ -1,8 +1,8 @@
 """Describes how a graded program ended, and finds the lines of its stderr that explain a failure.
 
-A program has *crashed* if a signal or a limit ended it, or if its exit status is nonzero and answers are missing. The
-status alone isn't enough: Daadkvs itself exits with 1 after an error in a script, and many programs end with an
-exception at the end of their input.
+A program has *crashed* if a signal or a limit ended it, or if its exit status is nonzero and it printed nothing or
+answers are missing. The status alone isn't enough: Daadkvs itself exits with 1 after an error in a script, and many
+programs end with an exception at the end of their input.
 
 Stderr never decides a mark, because all processes of a program share it, and a logged exception looks like a fatal one.
 It is only quoted, as a hint:
@@ -31,6 +31,8 @@ _FAILURE = re.compile(
     r"\S+:\d+:.* error: |\S+\.go:\d+:\d+: |error(\[E\d+\])?: "
 )
 _IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
+_MAVEN_ERROR = re.compile(r"\[(ERROR|FATAL)\] .*[^:]$")
+"""A line that ends in a colon is only a heading."""
 _PORT_IN_USE = re.compile(r"[Aa]ddress (already )?in use|EADDRINUSE")
 
 _FRAME = re.compile(r'(\s+File "(?!.*/lib(?:64)?/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
@@ -38,7 +40,11 @@ _STACK_LINE = re.compile(
     r"\s+(at (?!java|jdk|.*\bnode:).*:\d+.*|(?!\S*/src/(runtime|internal|sync)/)\S+\.go:\d+|--> \S+)"
 )
 
-_VOLATILE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<=') \(\d+\)(?= panicked)")
+_COLOUR = re.compile(r"\x1b\[[\d;]*[mK]")
+
+_VOLATILE = re.compile(
+    r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/(submission/|(?=submission))|(?<=') \(\d+\)(?= panicked)"
+)
 """Text that differs from run to run: the run's folder and thread ids."""
 
 _UNCAUGHT = re.compile(
@@ -72,7 +78,8 @@ _MAX_SCANNED_BYTES = 256 << 10
 
 def has_crashed(result: RunResult, answers_missing: bool) -> bool:
     """Check whether a program has crashed. *answers_missing* means that its output ends too early."""
-    return result.ending != "ended" or result.status < 0 or (result.status > 0 and answers_missing)
+    is_unfinished = answers_missing or not result.stdout.strip()
+    return result.ending != "ended" or result.status < 0 or (result.status > 0 and is_unfinished)
 
 
 def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
@@ -89,7 +96,8 @@ def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
     elif result.status < 0:
         notes.append(_signal_note(-result.status))
     elif has_crashed(result, answers_missing):
-        notes.append(f"It exited with status {result.status} before it had printed every answer.")
+        when = "before it had printed every answer" if answers_missing else "without any output"
+        notes.append(f"It exited with status {result.status} {when}.")
     return [*notes, leftover_note(result.left)] if result.left else notes
 
 
@@ -132,13 +140,19 @@ def failure_lines(stderr: bytes) -> list[str]:
     That is Python's last traceback, or else the first error, because a compiler's later ones may follow from it.
     """
     lines, errors = _find_errors(stderr[max(0, stderr.rfind(_TRACEBACK.encode())) :])
-    errors = [index for index in errors if not _is_only_logged(lines, index)]
-    return _quote(lines, errors[:1], 0) if errors else _last_line(lines)
+    if errors := [index for index in errors if not _is_only_logged(lines, index)]:
+        return _quote(lines, errors[:1], 0)
+    return _shorten([*filter(_MAVEN_ERROR.match, lines)][:1]) or _last_line(lines)
+
+
+def plain_text(output: bytes) -> str:
+    """Decode a program's messages, without the colour codes that some print even into a pipe."""
+    return _COLOUR.sub("", output.decode("utf-8", "replace"))
 
 
 def _find_errors(stderr: bytes) -> tuple[list[str], list[int]]:
     """Return the non-empty lines of stderr, and the indexes of those that begin an error message."""
-    lines = [line.rstrip() for line in stderr.decode("utf-8", "replace").splitlines() if line.strip()]
+    lines = [line.rstrip() for line in plain_text(stderr).splitlines() if line.strip()]
     errors = []
     in_traceback = continues = False
     for index, line in enumerate(lines):

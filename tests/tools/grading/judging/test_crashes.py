@@ -9,6 +9,10 @@ from pathlib import Path
 import pytest
 
 from tools.grading.judging.crashes import failure_lines, notes_of_stderr
+from tools.grading.judging.marking import compare_output
+from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.suite import make_case
+from tools.grading.judging.verdict import check_run
 from tools.grading.running.program import RunResult
 
 JAVA = """\
@@ -67,6 +71,14 @@ Traceback (most recent call last):
 queue.Full
 """
 
+MAVEN = """\
+[\x1b[1;34mINFO\x1b[m] Scanning for projects...
+[\x1b[1;31mERROR\x1b[m] COMPILATION ERROR :\x20
+[\x1b[1;31mERROR\x1b[m] /tmp/daadkvs-grade-abc/12/submission/Master.java:[3,9] cannot find symbol
+[\x1b[1;31mERROR\x1b[m] Re-run Maven using the \x1b[1m-X\x1b[m switch to enable full debug logging.
+\x1b[0m\x1b[0m
+"""
+
 SAMPLES = {
     "Java": (
         JAVA,
@@ -88,6 +100,8 @@ SAMPLES = {
         "gcc -c master.c\nmaster.c:3:12: error: 'x' undeclared\n  return x;\nmake: *** [master.o] Error 1\n",
         ["master.c:3:12: error: 'x' undeclared"],
     ),
+    "Maven": (MAVEN, ["[ERROR] Master.java:[3,9] cannot find symbol"]),
+    "colours": ("\x1b[01m\x1b[Ka.c:1:2:\x1b[m\x1b[K \x1b[01;31merror: \x1b[mno\nstop\n", ["a.c:1:2: error: no"]),
     "another program": ("server 0 starts\nno such server: 3\n\n", ["no such server: 3"]),
     "empty": ("\n", []),
 }
@@ -105,6 +119,17 @@ def test_first_and_last_error(first: str, last: str) -> None:
     notes = notes_of_stderr(RunResult(b"", (SAMPLES[first][0] + SAMPLES[last][0]).encode(), "ended", 1))
     earlier = [f"First error on stderr: {'; '.join(SAMPLES[first][1])}."] if first != last else []
     assert notes == [*earlier, f"End of stderr: {'; '.join(SAMPLES[last][1])}"]
+
+
+@pytest.mark.parametrize("check", [check_run, compare_output])
+@pytest.mark.parametrize("question", [b"", b"printStore 0"])
+@pytest.mark.parametrize(("stdout", "status"), [(b"", 0), (b"", 1), (b"\n", 2)])
+def test_status_without_output(check, question: bytes, stdout: bytes, status: int) -> None:
+    """The correct output is empty, so no answer is missing."""
+    case = make_case("test", [b"joinServer 0", question], CaseSettings())
+    result = check(case, RunResult(stdout, b"", "ended", status))
+    assert (f"It exited with status {status} without any output." in result.notes) == bool(status)
+    assert (not result.violations if check is check_run else result.gained == 1) == (not status)
 
 
 def python(folder: Path, program: str) -> bytes:
