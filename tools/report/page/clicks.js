@@ -6,7 +6,8 @@
 const DOUBLE_CLICK_MS = 500;
 const DOUBLE_CLICK_RADIUS = 10; // pixels
 const DOUBLE_TAP_RADIUS = 25;
-const CONTROLS = "a, button, label, summary, [role=button], [type=checkbox], [type=radio]";
+const CONTROLS = "a, button, label, summary, [role=button]";
+const TOGGLES = "[type=checkbox], [type=radio]";
 
 let first = null; // the latest press that was not ignored, as {x, y, timeStamp, target}
 let isIgnored = false;
@@ -28,7 +29,9 @@ function onPointerDown(press) {
 
 function onMouseDown(press) {
   isIgnored ||= press.detail === 2 && !mayRepeat(press); // the user has set a slower double click
-  const selectsWord = press.target === first?.target && !press.target.closest(CONTROLS);
+  const { target } = press;
+  const isText = target.matches("input, textarea") ? !target.matches(TOGGLES) : !target.closest(CONTROLS);
+  const selectsWord = target === first?.target && isText;
   if (isIgnored && !selectsWord) press.preventDefault(); // it would move the focus
 }
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from support.clicks import EVENT_CLOCK, double_click
+from support.reports import filter_key
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)]
 
@@ -28,6 +29,13 @@ def test_toggles_act_once(page: Any) -> None:
         click_twice(page, control)
     assert page.evaluate("[layout.shown.links, layout.hidden.size]") == [False, 1]
     assert page.is_visible("#legend ul")
+
+
+def test_selects_a_word_in_a_labelled_field(page: Any) -> None:
+    filter_key(page, "green tea")
+    box = page.locator("#key").bounding_box()
+    page.mouse.dblclick(box["x"] + 20, box["y"] + box["height"] / 2)
+    assert page.evaluate("key.value.slice(key.selectionStart, key.selectionEnd).trim()") == "green"
 
 
 def test_quiz_skips_nothing(page: Any) -> None:
