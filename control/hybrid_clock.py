@@ -33,6 +33,11 @@ class HybridClock:
         self._bound = bound
         self._reserve = reserve
 
+    @property
+    def latest(self) -> int:
+        """An upper bound of all timestamps so far, which is less than all future ones."""
+        return self._last
+
     def next(self, count: int = 1) -> int:
         """Issue *count* consecutive timestamps and return the first. If *reserve* raises, none is issued."""
         first = max(self._last + 1, self._now())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from base.formats.limits import MAX_VALUE, PROBE_SECONDS
 from base.formats.messages import EMPTY_CONTEXT, ServerChanges, SessionState, unpack_brief, unpack_context
@@ -19,10 +19,12 @@ from vector_clock import VectorClock
 class Inspector:
     """Queries the servers and clients of one run."""
 
-    def __init__(self, members: Membership, supervisor: Supervisor) -> None:
+    def __init__(self, members: Membership, supervisor: Supervisor, gossiped_until: Callable[[], int] = int) -> None:
         self._members = members
         self._supervisor = supervisor
         self.overview = members.overview
+        self.gossiped_until = gossiped_until
+        """Returns a timestamp: background gossip has moved no write with a later one."""
 
     def status(self) -> Overview:
         """Return the overview, plus each server's context and the servers that it believes it can reach.
