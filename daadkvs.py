@@ -309,6 +309,10 @@ class Run:
         """Add delay, jitter and message loss to a connection, for example "200ms", "50ms" and "10%"."""
         return self._execute("shapeConnection", one, other, data=[_to_bytes(f"{delay} {jitter} {loss}")])
 
+    def gossip(self, source: SupportsIndex, target: SupportsIndex) -> Answer:
+        """Have the server *target* pull once from its neighbour *source*."""
+        return self._execute("gossip", source, target)
+
     def stabilize(self) -> Answer:
         """Wait until all servers that can reach each other hold the same store."""
         return self._execute("stabilize")

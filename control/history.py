@@ -132,7 +132,7 @@ class History:
         if command.name == "shapeConnection":
             extra += f', "shape": {_bytes(command.key)}'
         elif command.key and process == MASTER:  # a command that someone has added
-            extra += f', "arguments": {_pair(command.key, command.value)}'
+            extra += f', "arguments": [{", ".join(map(_bytes, command.data))}]'
         self._lines.append(
             f'{{"index": {self._index}, "type": "{kind}", "process": {process}, "f": "{command.name}", '
             f'"value": {result or arguments}, "time": {now}{extra}}}\n'

@@ -93,7 +93,7 @@ def _decode_command(where: str, text: bytes, line: int | None) -> TracedCommand:
     command: object
     if text.startswith((b"put ", b"get ")):  # the grammar would strip whitespace from some keys of old traces
         name, client, key, *value = text.split(b" ", 3)
-        command = Command("put" if name == b"put" else "get", (int(client),), key, *value)
+        command = Command("put" if name == b"put" else "get", (int(client),), key, b"".join(value))
     else:
         try:
             command = grammar.parse_for_programs(text)

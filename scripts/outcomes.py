@@ -25,13 +25,14 @@ from pathlib import Path
 from typing import Any
 
 from base.formats.commands import UnsupportedCommandError
+from base.system.output_file import write_file
 from base.system.text import NotTextError, read_file, read_stream
 from checking.outcomes.analysis import LIMIT, outcomes, search_for_output
 from checking.outcomes.plan import check_line_count, make_plan
 from checking.outcomes.render import page, text, to_dict
 from control.console.command_line import API_VARIABLE
 from control.language.examples import script_path
-from control.output_paths import OutputError, check_outputs, open_output
+from control.output_paths import OutputError, check_outputs
 from tools.cli.shared import at_least, make_parser, progress_if_slow, run_main
 from tools.cli.stopping import try_to_die_with_parent
 
@@ -90,8 +91,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         with progress_if_slow(FINDING_SCHEDULES):
             html = page(found, arguments.schedules, name)
         try:
-            with open(arguments.report, "w", encoding="utf-8", opener=open_output) as file:
-                file.write(html)
+            write_file(arguments.report, html.encode())
         except OSError as error:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2

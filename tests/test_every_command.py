@@ -16,7 +16,7 @@ import pytest
 from support import forking
 
 from base.diagnostics.tracing import read_run
-from base.formats.commands import COMMAND_NAMES
+from base.formats.commands import COMMAND_NAMES, STANDARD_NAMES
 from control.language.grammar import COMMANDS
 from scripts.dev.driver import ROOT, run
 from tools.report.builder import build_timeline
@@ -34,10 +34,11 @@ EXAMPLES = {
     "put": ("put 5 k w\nget 5 k", "k:w\n"),
     "get": ("get 5 k\nget 5 other", "k:v\nother:ERR_KEY\n"),
     "shapeConnection": ("shapeConnection 5 0 1ms\nget 5 k", "k:v\n"),
+    "gossip": ("createConnection 0 1\ngossip 0 1\nprintStore 1", "k:v\n"),
 }
 """For each command: lines that show its effect after `SETUP` and `put 5 k v`, and their output."""
 
-EXTENSIONS = ("shapeConnection",)
+EXTENSIONS = tuple(name for name in COMMAND_NAMES if name not in STANDARD_NAMES)
 """The commands that `grade` refuses in a test, because students implement only the nine standard ones."""
 
 

@@ -150,7 +150,7 @@ class Checker:
             self._indeterminate(line, began, process, entry)
         elif kind == "fail":
             self.has_failures = True
-            self._members.failed(line, f, entry["error"], read_cause(entry, entry["error"]))
+            self._members.failed(line, f, asked, entry["error"], read_cause(entry, entry["error"]))
         else:
             self._succeeded(line, began, asked, entry)
         self.timeline.close_dead_links(TICKS_PER_LINE * line)
@@ -169,6 +169,8 @@ class Checker:
                 self._print_store(line, began, asked[0], entry)
             case "stabilize":
                 self._stabilize(TICKS_PER_LINE * line)
+            case "gossip":
+                self._members.gossip(line, *asked)
             case "joinServer":
                 self._members.join_server(line, *asked)
             case "killServer":
@@ -427,7 +429,7 @@ class Checker:
         elif self.timeline.gossips:
             otherwise = f"but there was no path for it from server {since[0]} to server {server}"
         else:
-            otherwise = f"but gossip is off and no stabilize copied it from server {since[0]} to server {server}"
+            otherwise = f"but gossip is off and no command copied it from server {since[0]} to server {server}"
         return ImpossibleHistoryError(name, server, line, written, because, cuts, otherwise)
 
 

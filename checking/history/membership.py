@@ -88,6 +88,15 @@ class RecordedMembership:
         elif client.connections.pop(other, None):
             client.broken[other] = line
 
+    def gossip(self, line: int, source: int, target: int) -> None:
+        """Check and apply a successful gossip command."""
+        self.require_running(line, source)
+        self.require_running(line, target)
+        if not self.timeline.are_linked(source, target):
+            text = f"line {line}: server {target} pulled from server {source}, but they were not connected"
+            raise InvalidHistoryError(text, line)
+        self.timeline.pull(source, target, TICKS_PER_LINE * line)
+
     def died(self, line: int, node_id: int, f: str, ids: list[int]) -> None:
         """Record that a process was found dead during the command *f* with the arguments *ids*."""
         is_starting = f in ("joinServer", "joinClient") and ids[0] == node_id
@@ -105,8 +114,7 @@ class RecordedMembership:
             self._dead_clients[node_id] = line, client
         if node_id in self.timeline.running:
             self._deaths.append((line, node_id))
-            if f == "stabilize":
-                self.timeline.burst(TICKS_PER_LINE * line)  # updates may have moved until then
+            self._replicate_partly(line, f, ids)
             self.timeline.die(node_id, TICKS_PER_LINE * line)
 
     def _require_kind(self, line: int, node_id: int, kind: str) -> None:
@@ -131,13 +139,19 @@ class RecordedMembership:
         since, what = self._last_events.get(node_id, (0, ""))
         return f"{kind} {node_id} {f'{what} in line {since}' if since else 'was never started'}", since
 
-    def failed(self, line: int, f: CommandName, error: str, cause: Cause) -> None:
+    def failed(self, line: int, f: CommandName, ids: list[int], error: str, cause: Cause) -> None:
         """Check that the *cause* of a failed command is true. *error* is its message."""
-        if f == "stabilize":
-            self.timeline.burst(TICKS_PER_LINE * line)  # updates may have moved before it failed
+        self._replicate_partly(line, f, ids)
         if cause.node is not None and (refutation := self._refute(cause.kind, cause.node)):
             why, since = refutation
             raise InvalidHistoryError(f'line {line}: {f} failed with "{printable(error, 200)}", but {why}', since, line)
+
+    def _replicate_partly(self, line: int, f: str, ids: list[int]) -> None:
+        """Allow for the updates that a command may have moved before it failed, or before a server died."""
+        if f == "stabilize":
+            self.timeline.burst(TICKS_PER_LINE * line)
+        elif f == "gossip":
+            self.timeline.burst(TICKS_PER_LINE * line, ids)
 
     def _refute(self, cause: CauseKind, node_id: int) -> tuple[str, int] | None:
         """Return the evidence against a cause and its line (or 0), or None if the cause may be true."""

@@ -3,16 +3,17 @@
 Theory of operation
 -------------------
 Keys are checked independently. A server holds one version of a key at a time. Versions are numbers in script order, the
-larger one wins, and 0 means no value. A server's version never decreases, and three things can raise it:
+larger one wins, and 0 means no value. A server's version never decreases, and four things can raise it:
 
 - a put at that server;
 - stabilize, which gives every server of a partition the largest version in it;
+- the command `gossip`, which gives its target the source's version;
 - gossip, which may deliver any version that a neighbour has held since their link was created, at any time or never.
 
 The history provides only bounds. A *lower bound* says that a server held at least some version from some time on,
 because it stored or returned that version. An *upper bound* says that it held at most some version until some time.
 Stabilize spreads both across a partition: afterwards every server has the largest lower bound, and beforehand none
-exceeded the smallest upper bound.
+exceeded the smallest upper bound. The command `gossip` does the same in one direction. Both are *transfers*.
 
 A version v observed at a server must have arrived along a path of servers, each of which held exactly v when it sent
 it. A server can hold v between its last upper bound below v and its first lower bound above v, and a message can arrive
@@ -31,7 +32,7 @@ import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
-from checking.history.timeline import FOREVER, LinkIntervals, StabilizeEvent, Timeline
+from checking.history.timeline import FOREVER, Flow, LinkIntervals, Timeline, Transfer
 
 
 class ContradictionError(Exception):
@@ -181,7 +182,7 @@ Steps = tuple[list[int], list[int]]
 
 
 class KeyConstraints:
-    """The bounds on a key at every server, propagated across partitions by each stabilize."""
+    """The bounds on a key at every server, propagated by each transfer."""
 
     def __init__(
         self,
@@ -195,11 +196,11 @@ class KeyConstraints:
         self.timeline = timeline
         self.log = log
         self.neighbours = timeline.neighbours if neighbours is None else neighbours
-        self.stabilizes = stabilizes_of(timeline, log)
-        self._ticks = [stabilize.time for stabilize in self.stabilizes]
+        self.transfers = transfers_of(timeline, log)
+        self._ticks = [transfer.time for transfer in self.transfers]
         self._observed_upper = upper
-        self.lower = self._propagate_lower(lower) if self.stabilizes else lower
-        self.upper = self._propagate_upper(upper) if self.stabilizes else upper
+        self.lower = self._propagate_lower(lower) if self.transfers else lower
+        self.upper = self._propagate_upper(upper) if self.transfers else upper
 
     @classmethod
     def of(cls, timeline: Timeline, log: KeyLog) -> KeyConstraints:
@@ -229,13 +230,13 @@ class KeyConstraints:
             positions[server] = position
             return out[-1] if out else 0
 
-        for stabilize in self.stabilizes:
-            for partition in stabilize.partitions:
-                held = {server: advance(server, stabilize.time) for server in partition}
+        for time, flows in self.transfers:
+            for sources, targets in flows:
+                held = {server: advance(server, time) for server in sources | targets}
                 largest = max(held.values())
-                for server, low in held.items():
-                    if low < largest:
-                        carried[server][0].append(stabilize.time)
+                for server in targets:
+                    if held[server] < largest:
+                        carried[server][0].append(time)
                         carried[server][1].append(largest)
         for server in known:
             advance(server, FOREVER)
@@ -258,13 +259,13 @@ class KeyConstraints:
             positions[server] = position
             return out[-1] if out else FOREVER
 
-        for stabilize in reversed(self.stabilizes):
-            for partition in stabilize.partitions:
-                held = {server: go_back(server, stabilize.time) for server in partition}
+        for time, flows in reversed(self.transfers):
+            for sources, targets in flows:
+                held = {server: go_back(server, time) for server in sources | targets}
                 smallest = min(held.values())
-                for server, up in held.items():
-                    if up > smallest:
-                        carried[server][0].append(stabilize.time)
+                for server in sources:
+                    if held[server] > smallest:
+                        carried[server][0].append(time)
                         carried[server][1].append(smallest)
         for server in known:
             go_back(server, -1)
@@ -328,8 +329,8 @@ class KeyConstraints:
                     passed = links.first_delivery(time, ends[server], begins[other])
                     if passed is not None:
                         heapq.heappush(heap, (passed[1], hops + 1, other, server, passed[0]))
-            for tick, partition in self._stabilizes_of(server, time, min(ends[server] - 1, latest)):
-                for other in partition:
+            for tick, flow in self._flows(time, min(ends[server] - 1, latest)):
+                for other in flow.targets if server in flow.sources else ():
                     if other not in arrivals.times:
                         heapq.heappush(heap, (tick, hops + 1, other, server, tick))
         arrivals.missing = next(((s, t) for s, t in observations if arrivals.times.get(s, FOREVER) > t), None)
@@ -349,18 +350,18 @@ class KeyConstraints:
             if position < len(times) and times[position] == time:
                 position += 1
             times[first:position], versions[first:position] = [time], [version]
-            for tick, partition in self._stabilizes_of(server, since, time):
-                frontier += [(other, tick) for other in partition]
+            for tick, flow in self._flows(since, time):
+                if server in flow.targets:
+                    frontier += [(other, tick) for other in flow.sources]
 
-    def _stabilizes_of(self, server: int, after: int, until: int) -> Iterator[tuple[int, frozenset[int]]]:
-        """Yield (time, partition) for each stabilize in (*after*, *until*] that included this server.
+    def _flows(self, after: int, until: int) -> Iterator[tuple[int, Flow]]:
+        """Yield (time, flow) for each transfer in (*after*, *until*].
 
-        Scanning all stabilizes for every version would take quadratic time.
+        Scanning all transfers for every version would take quadratic time.
         """
         for position in range(bisect_right(self._ticks, after), bisect_right(self._ticks, until)):
-            for partition in self.stabilizes[position].partitions:
-                if server in partition:
-                    yield self._ticks[position], partition
+            for flow in self.transfers[position].flows:
+                yield self._ticks[position], flow
 
 
 class Arrivals:
@@ -376,21 +377,21 @@ class Arrivals:
         """The (server, time) of an observation that precedes the earliest possible arrival."""
 
 
-def stabilizes_of(timeline: Timeline, log: KeyLog) -> list[StabilizeEvent]:
-    """Return the stabilizes that may have moved the key, omitting repeats with no event in between."""
+def transfers_of(timeline: Timeline, log: KeyLog) -> list[Transfer]:
+    """Return the transfers that may have moved the key, omitting repeats with no event in between."""
     begins = [bounds.lower_times[0] for bounds in log.bounds.values() if bounds.lower_times]
     begins += [time for found in log.uncertain_puts.values() for _, time, _ in found]
     since = log.base_time if log.earlier or log.base else min(begins, default=FOREVER) - 1
-    position = bisect_right(timeline.stabilizes, since, key=lambda stabilize: stabilize.time)
-    if position == len(timeline.stabilizes):
+    position = bisect_right(timeline.transfers, since, key=lambda transfer: transfer.time)
+    if position == len(timeline.transfers):
         return []
     ticks = sorted({time for bounds in log.bounds.values() for time in (*bounds.lower_times, *bounds.upper_times)})
-    found: list[StabilizeEvent] = []
-    for stabilize in timeline.stabilizes[position:]:
-        if stabilize.partitions:
-            if found and found[-1].topology == stabilize.topology:
+    found: list[Transfer] = []
+    for transfer in timeline.transfers[position:]:
+        if transfer.flows:
+            if found and found[-1].flows is transfer.flows:
                 between = bisect_right(ticks, found[-1].time)
-                if between == len(ticks) or ticks[between] > stabilize.time:
+                if between == len(ticks) or ticks[between] > transfer.time:
                     continue
-            found.append(stabilize)
+            found.append(transfer)
     return found

@@ -26,7 +26,7 @@ def _id_count(f: CommandName | EventName) -> int | None:
             return 0
         case "joinServer" | "killServer" | "printStore" | "died":
             return 1
-        case "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
+        case "joinClient" | "breakConnection" | "createConnection" | "shapeConnection" | "gossip":
             return 2
         case _:
             assert_never(f)

@@ -165,7 +165,7 @@ class _Events:
         self._constraints = constraints
         self._position = position
         self._puts = {time: (position[server], version) for version, (server, time) in constraints.log.puts.items()}
-        self._stabilizes = {stabilize.time: stabilize.partitions for stabilize in constraints.stabilizes}
+        self._flows = dict(constraints.transfers)
 
     def apply(self, before: Held, now: int) -> Iterator[Held]:
         """Yield the versions after the events at *now*, or nothing if they would violate a bound."""
@@ -179,9 +179,9 @@ class _Events:
             if state[at] > version:
                 return
             state[at] = version
-        for partition in self._stabilizes.get(now, ()):
-            largest = max(state[position[server]] for server in partition)
-            for server in partition:
+        for sources, targets in self._flows.get(now, ()):
+            largest = max(state[position[server]] for server in sources | targets)
+            for server in targets:
                 state[position[server]] = largest
         for server, (times, versions) in constraints.lower.items():
             held = bisect_right(times, now)
@@ -195,7 +195,7 @@ def _ticks(constraints: KeyConstraints) -> Iterator[int]:
     """Yield every time at which something happened to the key or to a link."""
     for steps in (*constraints.lower.values(), *constraints.upper.values()):
         yield from steps[0]
-    yield from (stabilize.time for stabilize in constraints.stabilizes)
+    yield from (transfer.time for transfer in constraints.transfers)
     yield from constraints.timeline.first_starts.values()
     for others in constraints.neighbours.values():
         for links in others.values():

@@ -1,4 +1,4 @@
-"""The topology of a history over time: running servers, links, partitions and stabilizes.
+"""The topology of a history over time: running servers, links, partitions, and the commands that replicate.
 
 Time is measured in ticks, `TICKS_PER_LINE` to a line of the history. A line takes effect at its first tick, except that
 a get asks its servers at successive even ticks. Gossip happens at odd ticks.
@@ -7,6 +7,7 @@ a get asks its servers at successive even ticks. Gossip happens at odd ticks.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Container
 from typing import NamedTuple
 
 TICKS_PER_LINE = 1 << 16
@@ -47,13 +48,19 @@ class LinkIntervals:
         return None
 
 
-class StabilizeEvent(NamedTuple):
-    """A completed stabilize, with the partitions of two or more servers at that time."""
+class Flow(NamedTuple):
+    """Each of the *targets* receives what the *sources* hold. In a stabilize, both are the same partition."""
+
+    sources: frozenset[int]
+    targets: frozenset[int]
+
+
+class Transfer(NamedTuple):
+    """A completed stabilize or gossip command."""
 
     time: int
-    topology: int
-    """A counter that increases whenever the topology changes."""
-    partitions: list[frozenset[int]]
+    flows: list[Flow]
+    """Stabilizes share this list as long as the topology stays the same."""
 
 
 class Timeline:
@@ -63,14 +70,13 @@ class Timeline:
         """Start with no servers. *gossips* says whether links carry updates outside stabilize."""
         self.first_starts: dict[int, int] = {}
         self.running: set[int] = set()
-        self.stabilizes: list[StabilizeEvent] = []
+        self.transfers: list[Transfer] = []
         self.neighbours: dict[int, dict[int, LinkIntervals]] = {}
         """The links that may carry updates outside stabilize. With gossip off, only `burst` adds any."""
         self.gossips = gossips
         self._links: dict[int, set[int]] = {}
         self._lingering: list[tuple[LinkIntervals, int]] = []
-        self._topology = 0
-        self._partitions: list[frozenset[int]] | None = None
+        self._partitions: list[Flow] | None = None
 
     def start(self, server: int, time: int) -> None:
         """Start a server and link it to all running servers."""
@@ -117,32 +123,41 @@ class Timeline:
 
     def unlink(self, one: int, other: int, time: int) -> None:
         """Break the link between two servers."""
-        if other in self._links.get(one, ()):
+        if self.are_linked(one, other):
             self._links[one].discard(other)
             self._links[other].discard(one)
             self._changed()
             if self.gossips:
                 self.neighbours[one][other].ends[-1] = time
 
-    def burst(self, time: int) -> None:
-        """Let all links carry updates just before *time* even with gossip off, as a partial stabilize does."""
+    def are_linked(self, one: int, other: int) -> bool:
+        """Return whether two servers are linked."""
+        return other in self._links.get(one, ())
+
+    def burst(self, time: int, among: Container[int] | None = None) -> None:
+        """Let the links *among* some servers, or all links, carry updates just before *time* even with gossip off."""
         if not self.gossips:
             for one, others in self._links.items():
                 for other in others:
-                    if one < other:
+                    if one < other and (among is None or (one in among and other in among)):
                         self._open(one, other, time - 2).ends[-1] = time
 
     def stabilize(self, time: int) -> None:
         """Record a completed stabilize."""
-        self.stabilizes.append(StabilizeEvent(time, self._topology, self.partitions()))
+        self.transfers.append(Transfer(time, self._flows_in_partitions()))
+
+    def pull(self, source: int, target: int, time: int) -> None:
+        """Record a completed gossip command."""
+        self.transfers.append(Transfer(time, [Flow(frozenset({source}), frozenset({target}))]))
 
     def is_connected(self) -> bool:
         """Return whether all servers ever started are running and form one partition."""
         servers = len(self.first_starts)
-        return len(self.running) == servers and (servers == 1 or [servers] == [len(part) for part in self.partitions()])
+        sizes = [len(flow.sources) for flow in self._flows_in_partitions()]
+        return len(self.running) == servers and (servers == 1 or sizes == [servers])
 
-    def partitions(self) -> list[frozenset[int]]:
-        """Return the partitions with two or more servers."""
+    def _flows_in_partitions(self) -> list[Flow]:
+        """Return a flow for each partition with two or more servers."""
         if self._partitions is None:
             left, self._partitions = set(self.running), []
             while left:
@@ -153,11 +168,10 @@ class Timeline:
                     frontier += self._links[server] & left
                     left -= self._links[server]
                 if len(part) > 1:
-                    self._partitions.append(frozenset(part))
+                    self._partitions.append(Flow(frozenset(part), frozenset(part)))
         return self._partitions
 
     def _changed(self) -> None:
-        self._topology += 1
         self._partitions = None
 
     def _open(self, one: int, other: int, time: int) -> LinkIntervals:

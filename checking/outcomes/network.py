@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
 from functools import cache
+from itertools import islice
 from operator import attrgetter
 
-from checking.outcomes.plan import Plan
+from checking.outcomes.plan import Interval, Plan, Stabilize
+
+_start, _end = attrgetter("start"), attrgetter("end")
 
 
 class Network:
@@ -20,17 +24,22 @@ class Network:
             for server, neighbours in plan.links.items()
         }
         self.servers = plan.servers
-        self._stabilizes = plan.stabilizes
+        self._stabilizes = [step.time for step in plan.transfers if isinstance(step, Stabilize)]
         self._breaks = sorted({one.end for links in self.links.values() for link in links.values() for one in link})
         self.onward_relays = cache(self._find_onward_relays)
 
+    def intervals(self, one: int, other: int, start: int, end: float) -> Iterator[Interval]:
+        """Yield the intervals of a link that end after *start* and begin before *end*."""
+        link = self.links.get(one, {}).get(other, ())
+        return map(link.__getitem__, range(bisect_right(link, start, key=_end), bisect_left(link, end, key=_start)))
+
     def is_linked(self, one: int, other: int, first: int, last: int) -> bool:
         """Return whether a link is up all the time from *first* to *last*."""
-        return any(interval.covers(first, last) for interval in self.links.get(one, {}).get(other, ()))
+        return any(interval.covers(first, last) for interval in islice(self.intervals(one, other, last, math.inf), 1))
 
     def count_neighbours(self, server: int, start: int, end: float) -> int:
         """Count the servers that are linked to *server* at some time from *start* until just before *end*."""
-        return sum(any(one.start < end and start < one.end for one in link) for link in self.links[server].values())
+        return sum(any(self.intervals(server, other, start, end)) for other in self.links[server])
 
     def next_break(self, time: int) -> float:
         """Return the first time after *time* at which any link breaks, or infinity."""
@@ -39,8 +48,8 @@ class Network:
 
     def last_stabilize(self, time: int) -> int:
         """Return the time of the last stabilize up to *time*, or 0."""
-        count = bisect_right(self._stabilizes, time, key=attrgetter("time"))
-        return self._stabilizes[count - 1].time if count else 0
+        count = bisect_right(self._stabilizes, time)
+        return self._stabilizes[count - 1] if count else 0
 
     def _find_onward_relays(self, server: int) -> list[int]:
         """Return the servers that at some time have a neighbour which *server* can't reach directly."""

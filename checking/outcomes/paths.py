@@ -73,9 +73,9 @@ class PathFinder(Generic[Result]):
             return
         written = self._projection.first_time(wanted)
         indirect = self._indirect_sources(end, written)
-        for source, intervals in self._network.links.get(end.path[-1], {}).items():
+        for source in self._network.links.get(end.path[-1], ()):
             if source in sources and source not in end.path:
-                for interval in intervals:
+                for interval in self._network.intervals(source, end.path[-1], max(written, end.since), end.until):
                     sent, received = max(written, interval.start + 1), min(end.until, interval.end - 1)
                     if max(sent, end.since) <= received:
                         sent = max(sent, self._network.last_stabilize(received))

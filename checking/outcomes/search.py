@@ -20,7 +20,7 @@ server know more, whatever other exchanges exist or are added later. Only paths 
 - *The last exchange is received as late as possible*: just before the answer, or before the link breaks.
 - *A relay receives and forwards w as late as possible* before its knowledge next changes. Every such change is tried.
   A path that is added later may cause one, so the times that can force such a path to be early are tried too: where a
-  link breaks, or the knowledge of another relay changes.
+  link breaks, a `gossip` command may bring something, or the knowledge of another relay changes.
 - *A server sends w as early as possible*: as soon as it has w and the link is up.
 - *No needless relays.* A relay is dropped if a direct exchange between the same two times could replace it.
 - *No exchange is sent before a stabilize that it spans*, since that stabilize delivers the same.
@@ -47,7 +47,7 @@ from typing import NamedTuple
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Projection, after_newest, normalize_times
 from checking.outcomes.network import Network
 from checking.outcomes.paths import PathFinder
-from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Stabilize
+from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Transfer
 
 BEHIND = -1
 """The answer ERR_DEP. Other answers are the number of a put, or 0 for ERR_KEY."""
@@ -178,8 +178,8 @@ class OutcomeSearch:
             return (step.client, step.key) in self._sessions
         return self._projection.epoch_at(step.time).start == step.time
 
-    def advance(self, state: SearchState, step: Put | Stabilize) -> SearchState:
-        """Return the state after a put or a stabilize."""
+    def advance(self, state: SearchState, step: Put | Transfer) -> SearchState:
+        """Return the state after a put or a transfer."""
         if not self.tracks(step):
             return state
         if isinstance(step, Put):

@@ -72,6 +72,7 @@ COMMANDS: dict[str, Syntax] = {
     "put": Syntax(1, ("clientId", "key", "value")),
     "get": Syntax(1, ("clientId", "key")),
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
+    "gossip": Syntax(2, ("from", "to")),
 }
 """The commands of a script. This table drives parsing, usage errors, completion and the JSON form."""
 
@@ -175,6 +176,8 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     word, *arguments = _SEPARATOR.split(line, maxsplit=3)  # a third argument is the rest of the line
     name = _command_name(word, allowed)
     syntax = _PROGRAM_COMMANDS[name]
+    if len(syntax.words) > 3 and name in COMMANDS:  # then the last one is
+        word, *arguments = _SEPARATOR.split(line, maxsplit=syntax.ids + len(data_field_names(name)))
     if not len(syntax.words) - syntax.optional <= len(arguments) <= len(syntax.words):
         raise CommandError(f"{name}: wrong number of arguments; usage: {usage(name)}")
     return _build(name, arguments[: syntax.ids], *arguments[syntax.ids :])
@@ -202,7 +205,7 @@ def _command_name(word: bytes, allowed: Collection[str]) -> str:
 
 
 def _build(name: str, id_words: list[bytes], *data: bytes) -> Command | Inspection:
-    """Validate the arguments of a command. *data* is its key and value, if any, or the shape of a shapeConnection."""
+    """Validate the arguments of a command. *data* are those that follow the ids."""
     key, value = (*data, b"", b"")[:2]
     ids = tuple([_parse_id(name, word) for word in id_words])
     if len(key) > MAX_KEY:
@@ -213,7 +216,7 @@ def _build(name: str, id_words: list[bytes], *data: bytes) -> Command | Inspecti
         raise CommandError(f"{name}: the value has {len(value)} bytes; at most {MAX_VALUE} are allowed")
     if name == "shapeConnection":
         key = _normalize_shape(name, key)
-    return Command(name, ids, key, value)
+    return Command(name, ids, key, value, data[2:])
 
 
 def _parse_id(name: str, word: bytes) -> int:
@@ -308,16 +311,15 @@ def _json_bytes(name: str, field: str, text: object) -> bytes:
 def format_command(command: Command) -> bytes:
     """Return a line that parses to exactly this command: a script line if possible, and a JSON object otherwise."""
     names = data_field_names(command.name)
-    if "key" not in names or _fits_on_line(command.key, command.value if "value" in names else command.key):
+    data = command.data[: len(names)]
+    if "key" not in names or _fits_on_line(data[:-1] or data, data[-1]):
         return command.line
-    fields: dict[str, object] = {"f": command.name, "ids": command.ids}
-    for field in names:
-        fields[field] = to_text(getattr(command, field))
-    return from_text(json.dumps(fields, ensure_ascii=False))
+    fields = dict(zip(names, map(to_text, data), strict=False))
+    return from_text(json.dumps({"f": command.name, "ids": command.ids, **fields}, ensure_ascii=False))
 
 
-def _fits_on_line(key: bytes, last: bytes) -> bool:
-    """Check whether a line would preserve a command's *key* and its *last* argument, which may be the key."""
-    if last.splitlines() != [last] or not _LINE_KEY.fullmatch(key):
+def _fits_on_line(words: Iterable[bytes], last: bytes) -> bool:
+    """Check whether a line would preserve the arguments that must be single *words*, and the *last* argument."""
+    if last.splitlines() != [last] or not all(map(_LINE_KEY.fullmatch, words)):
         return False
     return last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\x1a"

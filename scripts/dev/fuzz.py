@@ -47,6 +47,7 @@ _FORMS: dict[CommandName, tuple[str, ...]] = {
     "breakConnection": (_ID, _ID),
     "createConnection": (_ID, _ID),
     "shapeConnection": (_ID, _ID, _REST),
+    "gossip": (_ID, _ID),
     "stabilize": (),
     "printStore": (_ID,),
     "put": (_ID, _WORD, _REST),

@@ -77,6 +77,8 @@ class Oracle:
                 require(self.topology.apply(name, *numbers(words[1:], 2)))
             case "shapeConnection":  # the shape is assumed to be valid
                 require(len(words) > 3 and self.topology.apply(name, *numbers(words[1:3], 2)))
+            case "gossip":
+                self.pull(*numbers(words[1:], 2))
             case _:
                 assert_never(name)
 
@@ -92,6 +94,12 @@ class Oracle:
                 oldest = max(map(min, sets))
                 for server in partition:
                     self.stores[server][key] = {write for write in set().union(*sets) if write >= oldest}
+
+    def pull(self, source: int, target: int) -> None:
+        require((source, target) in self.topology.channels)
+        for key in self.stores[source]:
+            sets = self.held((source, target), key)
+            self.stores[target][key] = {write for write in set().union(*sets) if write >= max(map(min, sets))}
 
     def spread(self) -> None:
         """Allow for gossip having replicated any write within its partition."""

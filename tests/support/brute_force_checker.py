@@ -66,6 +66,8 @@ class BruteForceChecker:
         """Apply the completion line of a command. Raises _ImpossibleError."""
         if line["f"] == "stabilize":
             self._stabilize()
+        elif line["f"] == "gossip":
+            self._pull(*line["value"])
         elif line["f"] not in self._answers:
             self._change_topology(line["f"], line["value"])
         elif line["type"] == "fail":
@@ -127,6 +129,15 @@ class BruteForceChecker:
                     state[server] = max(state[other] for other in self._topology.partition(server))
                 after.add((tuple(sorted(state.items())), sent))
             self._states[key] = after
+
+    def _pull(self, source: int, target: int) -> None:
+        if (source, target) not in self._topology.channels:
+            raise _ImpossibleError
+        for key, states in self._states.items():
+            pulled = ((dict(held), sent) for held, sent in states)
+            self._states[key] = {
+                (tuple((held | {target: max(held[source], held[target])}).items()), sent) for held, sent in pulled
+            }
 
     # -- puts and answers ----------------------------------------------------------------------------------
 

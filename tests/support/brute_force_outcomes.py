@@ -69,6 +69,7 @@ class _Enumerator:
 
     def run(self) -> set[bytes]:
         handlers = {"put": self._put, "get": self._get, "printStore": self._print_store, "stabilize": self._stabilize}
+        handlers["gossip"] = self._gossip
         for command, *arguments in self._lines:
             self._exchange()
             ids = [int(text) for text in arguments[: 1 if command in ("put", "get") else 2]]
@@ -124,6 +125,14 @@ class _Enumerator:
                 state = self._holds(state, server, store)
             after.add(state)
         self._states = after
+
+    def _gossip(self, source: int, target: int) -> None:
+        if (source, target) in self._topology.channels:
+            self._states = {self._pulls(state, source, target) for state in self._states}
+
+    def _pulls(self, state: State, source: int, target: int) -> State:
+        stores = dict(state.stores)
+        return self._holds(state, target, tuple(map(max, stores[source], stores[target])))
 
     # -- puts and answers ----------------------------------------------------------------------------------
 
@@ -187,8 +196,11 @@ class _Enumerator:
 # -- scripts ---------------------------------------------------------------------------------------------------
 
 
-def tiny_script(rng: Random) -> str:
-    """Generate a few commands for two to four randomly linked servers, each starting with one client."""
+def tiny_script(rng: Random, gossip_rate: float = 0) -> str:
+    """Generate a few commands for two to four randomly linked servers, each starting with one client.
+
+    *gossip_rate* is the probability of a gossip command after each of the others.
+    """
     servers = rng.choice((2, 2, 3, 3, 3, 4))
     lines = [f"joinServer {server}" for server in range(servers)]
     links = [(one, other) for other in range(servers) for one in range(other)]
@@ -220,4 +232,6 @@ def tiny_script(rng: Random) -> str:
                 "disconnect": f"breakConnection {client} {server}",
             }[kind]
         )
+        if gossip_rate and rng.random() < gossip_rate:
+            lines.append("gossip {} {}".format(*rng.sample(range(servers), 2)))
     return "\n".join(lines) + "\n"

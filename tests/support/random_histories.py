@@ -46,7 +46,7 @@ class RandomRun(HistoryWriter):
         for client in range(10, 10 + self.rng.randint(1, 3)):
             self.change("joinClient", client, self.rng.choice(sorted(self.topology.running)))
         actions = [self.put] * 4 + [self.get] * 6 + [self.cut] * 2 + [self.connect, self.kill, self.revive]
-        actions += [self.stabilize, self.print_store, self.lose]
+        actions += [self.stabilize, self.print_store, self.lose, self.pull, self.pull]
         for _ in range(length):
             self.rng.choice(actions)()
             self.gossip()
@@ -98,6 +98,14 @@ class RandomRun(HistoryWriter):
             for key in KEYS:
                 if self.rng.random() < 0.7:
                     self.raise_to(target, key, self.stores[source].get(key, 0))
+
+    def pull(self) -> None:
+        if self.topology.channels:
+            source, target = self.rng.choice(sorted(self.topology.channels))
+            self.begin("gossip", [source, target])
+            for key in KEYS:
+                self.raise_to(target, key, self.stores[source].get(key, 0))
+            self.end("gossip", [source, target])
 
     def raise_to(self, server: int, key: str, version: int) -> None:
         if version > self.stores[server].get(key, 0):
@@ -197,7 +205,7 @@ def puzzle(rng: Random) -> str:
     shown = dict.fromkeys(servers, 0)
     for _ in range(rng.randint(8, 24)):
         one, other = rng.sample(servers, 2)
-        action = rng.choice(("put", "show", "show", "show", "link", "link", "cut", "stabilize"))
+        action = rng.choice(("put", "show", "show", "show", "link", "link", "cut", "stabilize", "gossip"))
         if action == "put":
             version = shown[one] = len(run.values) + 1
             run.values[version] = f"v{version}"
@@ -211,6 +219,10 @@ def puzzle(rng: Random) -> str:
         elif action == "stabilize":
             run.begin("stabilize", [])
             run.end("stabilize", [])
+        elif action == "gossip":
+            run.change("createConnection", one, other)
+            run.begin("gossip", [one, other])
+            run.end("gossip", [one, other])
         else:
             run.change("createConnection" if action == "link" else "breakConnection", one, other)
     return run.text

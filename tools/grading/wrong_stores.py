@@ -87,7 +87,7 @@ class _Store:
 
     def _execute(self, command: Command) -> Iterator[tuple[bytes, bytes]]:
         self._rules.apply(command)
-        match command.known_name:
+        match command.standard_name:
             case "put":
                 self._put(command.ids[0], command.key, command.value)
             case "get":
@@ -98,10 +98,10 @@ class _Store:
                 self._killed.add(command.ids[0])
             case "stabilize":
                 self._stabilize()
-            case "joinServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
+            case "joinServer" | "joinClient" | "breakConnection" | "createConnection":
                 pass
             case _:
-                assert_never(command.known_name)
+                assert_never(command.standard_name)
 
     def _store(self, server: int) -> dict[bytes, _Version]:
         return self._stores[0 if self._bug is Bug.ONE_DICT else server]

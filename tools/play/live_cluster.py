@@ -37,7 +37,7 @@ from collections.abc import Sequence
 from functools import reduce
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, assert_never
+from typing import Any
 
 from control.language import grammar
 from daadkvs import Run
@@ -274,12 +274,4 @@ def _parse(line: str) -> Json:
         return {"type": "error", "error": str(error)}
     if command is None:
         return {"type": "skipped"}
-    match command.known_name:  # a command that reads or writes keys also needs its frames in page/timeline.js
-        case "put":
-            return _start_of("value", command.value.decode())
-        case "get" | "printStore" | "stabilize" | "joinServer" | "killServer" | "joinClient":
-            return {}
-        case "breakConnection" | "createConnection" | "shapeConnection":
-            return {}
-        case _:
-            assert_never(command.known_name)
+    return _start_of("value", command.value.decode()) if command.known_name == "put" else {}

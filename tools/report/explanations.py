@@ -200,7 +200,3 @@ def _apply(command: Command, connected: set[frozenset[int]]) -> None:
             connected.add(frozenset(command.ids))
         case "breakConnection":
             connected.discard(frozenset(command.ids))
-        case "joinServer" | "killServer" | "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
-            pass
-        case _:
-            assert_never(command.known_name)

@@ -103,6 +103,8 @@ class _Narrator:
                 return f"connects {listed(map(self._name_of_id, ids))}"
             case "shapeConnection":
                 return f"sets the delay and loss between {listed(map(self._name_of_id, ids))} to {shown(command.key)}"
+            case "gossip":
+                return f"has server {ids[1]} pull from server {ids[0]}"
             case "stabilize":
                 return "replicates writes until the stores in each partition are identical"
             case "printStore":

@@ -22,7 +22,7 @@ MAX_KEY_LENGTH = 100
 MAX_FILES = 200
 """The maximum number of file names to suggest."""
 
-ID_ARGUMENTS = ("id", "id1", "id2", "clientId", "serverId")
+ID_ARGUMENTS = ("id", "id1", "id2", "clientId", "serverId", "from", "to")
 
 FILE_COMMANDS = ("run", "step", "report")
 """The rest of their line is one file name, which may contain spaces."""
@@ -125,6 +125,10 @@ def _candidate_ids(name: str, wanted: str, given: list[str], overview: Overview)
         return sorted(overview.servers.keys() - overview.links.keys())
     if name == "versions":
         return sorted([*running, *clients])
+    if wanted == "from":
+        return [node_id for node_id in running if overview.links[node_id]]
+    if wanted == "to":
+        return sorted(overview.links.get(_parse_id(given[0]), ()))
     if wanted == "clientId":
         return clients
     if wanted in ("id", "serverId"):

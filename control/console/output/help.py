@@ -20,6 +20,7 @@ SUMMARIES = {
     "put": "write VALUE, the rest of the line, via the client",
     "get": "print key:value, key:ERR_KEY or key:ERR_DEP",
     "shapeConnection": "add delay and loss to a link (an extension)",
+    "gossip": "have server TO pull once from FROM (an extension)",
     "help": "explain a command or a topic",
     "status": "show servers, links, clients and missing writes",
     "versions": "show a server's or client's clock and versions",
@@ -90,6 +91,21 @@ PAGES = {
         details="Each message takes DELAY, plus or minus up to JITTER. LOSS is the percentage that is dropped and "
         "resent. It works for two servers, or a client and a server; 0ms restores a normal link. All "
         "guarantees still hold.",
+    ),
+    "gossip": CommandHelp(
+        example=(
+            "joinServer 0",
+            "joinServer 1",
+            "joinClient 5 0",
+            "put 5 colour red",
+            "gossip 0 1",
+            "printStore 1",
+            "  colour:red",
+        ),
+        errors=("server 1 is not running", "server 0 and server 1 are not connected"),
+        see_also=("stabilize", "pauseGossip", "links"),
+        details="It returns when TO has everything that its neighbour FROM holds. It works whether or not gossip runs "
+        "by itself, and neither starts nor stops that.",
     ),
     "stabilize": CommandHelp(
         example=(
@@ -184,6 +200,7 @@ PAGES = {
 }
 
 SHARED_ROWS = {
+    "run [FILE] | step [FILE]": "run a script, or step through it with Enter",
     "pauseGossip | resumeGossip": "stop and restart gossip",
     "exit | quit": "stop the cluster and leave, like Ctrl-D",
 }

@@ -70,11 +70,9 @@ class SnapshotTracker:
                 self._baseline.dirty_keys[command.ids[0]].add(command.key)
                 if isinstance(outcome, Stored):
                     self._baseline.dirty_servers.add(outcome.server)
-            case "killServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
-                pass  # every snapshot compares the status
-            case "printStore":
-                pass
-            case _:  # stabilize, joinServer, or a command that someone has added
+            case "printStore" | "killServer" | "joinClient" | "breakConnection" | "createConnection":
+                pass  # they change no store, and every snapshot compares the status
+            case _:
                 self._baseline.may_have_replicated = True
 
     def note_failure(self) -> None:

@@ -131,9 +131,9 @@ def test_real_crashes_are_allowed() -> None:
             assert printed in found.stdouts, (line, server)
 
 
-def compare(seed: object, deaths: int) -> bool:
+def compare(seed: object, deaths: int, gossip_rate: float = 0) -> bool:
     """Compare a tiny script's outcomes with brute force. Return whether that was feasible and there are several."""
-    script = tiny_script(Random(str(seed)))
+    script = tiny_script(Random(str(seed)), gossip_rate)
     try:
         expected = every_output(script, deaths)
     except TooManyStatesError:
@@ -147,14 +147,14 @@ def compare(seed: object, deaths: int) -> bool:
 @pytest.mark.long
 def test_matches_brute_force(pytestconfig: pytest.Config) -> None:
     count = TINY_SCRIPTS_PER_SEED * pytestconfig.getoption("--seeds")
-    several = sum(compare(seed, deaths=0) for seed in range(count))
+    several = sum(compare(seed, deaths=0, gossip_rate=seed % 2 / 3) for seed in range(count))
     assert several > count // 4
 
 
 @pytest.mark.long
 def test_brute_force_with_a_crash(pytestconfig: pytest.Config) -> None:
     count = 2 * pytestconfig.getoption("--seeds")
-    several = sum(compare(f"death {seed}", deaths=1) for seed in range(count))
+    several = sum(compare(f"death {seed}", deaths=1, gossip_rate=seed % 2 / 3) for seed in range(count))
     assert several > count // 4
 
 
@@ -216,6 +216,13 @@ def test_relay_forwards_before_a_later_answer_needs_it(script: str, stdout: byte
     assert b"".join(play(outcome.plan, outcome.exchanges).values()) == stdout
 
 
+def test_relay_forwards_before_a_gossip_command() -> None:
+    """Server 1 passes a on to server 2 before the command brings it b, which server 0 must have by then."""
+    script = star(4, (0, 3)) + "breakConnection 1 3\nput 10 a 1\nput 13 b 2\nbreakConnection 0 3\ngossip 0 1\n"
+    script += "printStore 2\nprintStore 0\n"
+    assert b"a:1\na:1\nb:2\n" in outcomes(script.encode()).stdouts == every_output(script)
+
+
 def test_late_reply_needs_the_link() -> None:
     late = f"{PAIR}put 5 k red\nput 5 k blue\nget 6 k\nget 6 k\n"
     broken = late.replace("get 6 k\n", "breakConnection 0 1\nget 6 k\n", 1)
@@ -265,8 +272,10 @@ def test_large_values_are_inexact() -> None:
         ("put 5 k{0} v\nstabilize\nget 6 k{0}\n", ""),
         ("put 5 k v{0}\nstabilize\nget 6 k\n", ""),
         ("put 5 k v{0}\nget 5 k\n", ""),
+        ("breakConnection 0 1\nput 5 k v{0}\nget 6 k\ncreateConnection 0 1\nstabilize\n", ""),
+        ("put 5 k v{0}\ngossip 0 1\nget 6 k\n", ""),
     ],
-    ids=["puts", "printStore", "stabilizes", "one key", "one key without stabilize"],
+    ids=["puts", "printStore", "stabilizes", "one key", "one key without stabilize", "partitions", "gossip"],
 )
 def test_work_grows_linearly(repeated: str, ending: str) -> None:
     def calls(count: int) -> int:

@@ -16,7 +16,7 @@ from checking.outcomes.schedules import play
 def test_schedules_reproduce_outputs(seed: int) -> None:
     played = 0
     for number in range(10):
-        script = tiny_script(Random(f"replay {seed} {number}"))
+        script = tiny_script(Random(f"replay {seed} {number}"), gossip_rate=number % 2 / 3)
         for deaths in (0, 1):
             for outcome in outcomes(script.encode(), deaths=deaths).outcomes:
                 assert b"".join(play(outcome.plan, outcome.exchanges).values()) == outcome.stdout, script

@@ -56,7 +56,7 @@ def _check_keys(
         command, checker = case.commands[line], checkpoint.advance(case, {}, line)
         shown = [key for key in ([command.key] if command.key else keys) if key in keys]
         reads = [
-            Access(line, command.known_name, command.ids[0], key, answers[line].get(key, ERR_KEY)) for key in shown
+            Access(line, command.standard_name, command.ids[0], key, answers[line].get(key, ERR_KEY)) for key in shown
         ]
         yield from [_Checked(read, checker.check_read(read), checker.agreement_on(read)) for read in reads]
         checker.apply_reads(command, [read for read in reads if read not in doubtful])

@@ -101,7 +101,7 @@ class Case:
             "numbers": list(self.numbers),
             "commands": [
                 [line, name, ids, to_text(key), to_text(value)]
-                for line, (name, ids, key, value) in self.commands.items()
+                for line, (name, ids, key, value, _) in self.commands.items()
             ],
             "questions": [[item.line, item.index, to_text(item.text), _text(item.key)] for item in self.questions],
             "keys": sorted(map(to_text, self.keys)),

@@ -161,7 +161,7 @@ def allowed_by_plan(plan: Plan, any_order: bool) -> Allowed:
             steps[event.line] = {}
         if isinstance(event, Put | Get):
             by_key.setdefault(event.key, []).append(event)
-        else:
+        elif isinstance(event, Print | Stabilize):  # a test has no other commands
             common.append(event)
     common.sort(key=_line)
     budget = MAX_SCENARIOS

@@ -137,11 +137,11 @@ class GuaranteeChecker:
 
     def is_wrong(self, line: int, command: Command, key: bytes, value: bytes) -> bool:
         """Check one line of an answer. The result doesn't depend on the other lines."""
-        return self.check_read(Access(line, command.known_name, command.ids[0], key, value)) is not None
+        return self.check_read(Access(line, command.standard_name, command.ids[0], key, value)) is not None
 
     def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
         """Advance past a valid command, and learn from its answer if that is known."""
-        match command.known_name:
+        match command.standard_name:
             case "get" | "printStore":
                 self.apply_reads(command, () if answer is None else self._reads(line, command, answer))
             case "put":
@@ -152,10 +152,8 @@ class GuaranteeChecker:
                 self._spread.stabilize(line)
             case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection":
                 self._spread.reconfigure(line, command)
-            case "shapeConnection":  # delay and loss change no guarantee
-                pass
             case _:
-                assert_never(command.known_name)
+                assert_never(command.standard_name)
 
     def apply_reads(self, command: Command, reads: Collection[Access]) -> None:
         """Advance past a get or printStore, and learn from the part of its answer that is known."""
@@ -168,7 +166,7 @@ class GuaranteeChecker:
                 self._cached[client, command.key] = None
 
     def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[Access]:
-        name, node = command.known_name, command.ids[0]
+        name, node = command.standard_name, command.ids[0]
         keys = [command.key] if name == "get" else sorted({*self._writes_to, *answer})
         return [Access(line, name, node, key, answer.get(key, ERR_KEY)) for key in keys]
 

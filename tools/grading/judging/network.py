@@ -20,7 +20,7 @@ class ScriptNetwork:
     def apply(self, command: Command) -> None:
         """Apply a valid command."""
         ids = command.ids
-        match command.known_name:
+        match command.standard_name:
             case "joinServer":
                 for other in self.running:
                     self._link(ids[0], other)
@@ -36,10 +36,10 @@ class ScriptNetwork:
                 self._link(*ids)
             case "breakConnection":
                 self.unlink(*ids)
-            case "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
+            case "stabilize" | "printStore" | "put" | "get":
                 pass
             case _:
-                assert_never(command.known_name)
+                assert_never(command.standard_name)
 
     def servers_of(self, node: int) -> set[int]:
         """Return the running servers that a node is connected to."""

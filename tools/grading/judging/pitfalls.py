@@ -27,6 +27,6 @@ def _possible_answers(case: Case) -> Iterator[tuple[int, Line]]:
             yield from ((question.line, (key, line)) for key, correct in lines.items() for line in correct if line)
         return
     last_asked = {question.key: question.line for question in case.questions}  # A printStore has no key.
-    for number, (name, _, key, value) in case.commands.items():
+    for number, (name, _, key, value, _) in case.commands.items():
         if name == "put" and number < max(last_asked.get(key, 0), last_asked.get(None, 0)):
             yield number, (key, key + b":" + value)

@@ -32,7 +32,7 @@ class ScriptRules:
                 return (
                     f"names server {node}, which was killed" if node in self._killed else f"names the unknown id {node}"
                 )
-        match command.known_name:
+        match command.standard_name:
             case "joinServer" | "joinClient":
                 return f"names {ids[0]}, which is already running" if ids[0] in nodes else ""
             case "createConnection":
@@ -49,10 +49,8 @@ class ScriptRules:
                 return "" if network.running else "comes when no server is running"
             case "killServer" | "printStore":
                 return ""
-            case "shapeConnection":
-                return "is not one of the nine commands"
             case _:
-                assert_never(command.known_name)
+                assert_never(command.standard_name)
 
     def apply(self, command: Command) -> None:
         """Advance past an allowed command."""

@@ -16,7 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
-from base.formats.commands import Command, UnsupportedCommandError
+from base.formats.commands import STANDARD_NAMES, Command, UnsupportedCommandError
 from base.system.text import NotTextError, TooLargeError, clean, read_file
 from checking.outcomes.plan import make_plan
 from control.language.grammar import CommandError, parse
@@ -297,15 +297,13 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
 
 def _is_question(command: Command) -> bool:
     """Check whether a command prints an answer."""
-    match command.known_name:
+    match command.standard_name:
         case "get" | "printStore":
             return True
         case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection" | "stabilize" | "put":
             return False
-        case "shapeConnection":  # `_parse_script` rejects it.
-            return False
         case _:
-            assert_never(command.known_name)
+            assert_never(command.standard_name)
 
 
 def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int, str]]:
@@ -319,8 +317,8 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int,
             continue
         if command is None:
             continue
-        if command.name == "shapeConnection":
-            errors[number] = "shapeConnection: not one of the nine commands that every program must support"
+        if command.name not in STANDARD_NAMES:
+            errors[number] = f"{command.name}: not one of the nine commands that every program must support"
         else:
             commands[number] = command
     return commands, errors

@@ -58,10 +58,11 @@ def test_errors_are_real() -> None:
 
 
 @pytest.mark.long
-def test_pages_fit_80_by_24(tmp_path: Path) -> None:
+@pytest.mark.parametrize("words", [PAGES, ("", *TOPICS)], ids=["commands", "index and topics"])
+def test_pages_fit_80_by_24(tmp_path: Path, words) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.resize(24, 80)
-        for line in ("help", *(f"help {word}" for word in (*PAGES, *TOPICS))):
+        for line in (f"help {word}".strip() for word in words):
             assert len(terminal.do(line)) <= 22, line
 
 
