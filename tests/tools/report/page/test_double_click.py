@@ -8,7 +8,9 @@ import pytest
 from support.clicks import EVENT_CLOCK, double_click
 from support.reports import filter_key
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)]
+pytestmark = pytest.mark.long
+
+both_browsers = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
 
 @pytest.fixture(autouse=True)
@@ -24,6 +26,7 @@ def click_twice(page: Any, selector: str) -> None:
     double_click(page, (box["x"] + box["width"] / 2, box["y"] + box["height"] / 2))
 
 
+@both_browsers
 def test_toggles_act_once(page: Any) -> None:
     for control in ("#menu > summary", "[data-kind=links]", "[data-process='client 11']", "#legend > summary"):
         click_twice(page, control)
@@ -32,12 +35,14 @@ def test_toggles_act_once(page: Any) -> None:
 
 
 def test_selects_a_word_in_a_labelled_field(page: Any) -> None:
+    """Playwright's double click reaches Firefox as two single clicks."""
     filter_key(page, "green tea")
     box = page.locator("#key").bounding_box()
     page.mouse.dblclick(box["x"] + 20, box["y"] + box["height"] / 2)
     assert page.evaluate("key.value.slice(key.selectionStart, key.selectionEnd).trim()") == "green"
 
 
+@both_browsers
 def test_quiz_skips_nothing(page: Any) -> None:
     click_twice(page, "#predict")  # the button that leaves the quiz takes its place
     for question in (1, 2, 3):
@@ -47,6 +52,7 @@ def test_quiz_skips_nothing(page: Any) -> None:
         assert page.is_visible(".choices")
 
 
+@both_browsers
 def test_quick_steps_all_count(page: Any) -> None:
     before = page.evaluate("layout.positionOf(view.moment)")
     click_twice(page, "#forth")
