@@ -26,6 +26,10 @@ class Inspector:
         self.gossiped_until = gossiped_until
         """Returns a timestamp: background gossip has moved no write with a later one."""
 
+    def servers_of(self, client_id: int) -> list[int]:
+        """Return a client's running servers in the order in which it tries them."""
+        return [server.id for server in self._members.servers_of(self._members.clients[client_id])]
+
     def status(self) -> Overview:
         """Return the overview, plus each server's context and the servers that it believes it can reach.
 

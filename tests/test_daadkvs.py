@@ -61,7 +61,7 @@ def test_each_command(daadkvs_run: Run) -> None:
     run.break_connection(5, 0)
     stale = run.get(5, "colour")
     assert (stale.value, stale.raw, stale.error, stale.server) == (None, None, "ERR_DEP", None)
-    assert stale.why[-1].startswith("A network partition kept the write")
+    assert "A network partition separated" in stale.why[-1]
     assert run.get(5, "shape").error == "ERR_KEY"
     run.create_connection(0, 1)
     shaped = run.shape_connection(0, 1, "3ms", loss="10%")
@@ -365,7 +365,7 @@ def test_history_report_and_diagram(daadkvs_run: Run, tmp_path: Path) -> None:
     check = [sys.executable, str(ROOT / "scripts" / "check.py"), str(tmp_path / "history")]
     assert subprocess.run(check, capture_output=True, text=True, check=False).stdout.startswith("valid: 8 operations")
     daadkvs_run.report(tmp_path / "report.html")
-    assert "A network partition kept the write" in data_of(tmp_path / "report.html")
+    assert "A network partition separated" in data_of(tmp_path / "report.html")
     diagram = daadkvs_run.diagram()
     assert diagram.svg.startswith("<svg ") and diagram.svg.rstrip().endswith("</svg>")
     for text in ("client 5", "server 1", "put 5 colour red", "get colour → ERR_DEP", "partition 1", "Read Your Writes"):

@@ -6,8 +6,8 @@ MUTANTS = [
     Mutant(
         "an unresponsive server is assumed to be empty",
         "control/explain.py",
-        "if facts.unresponsive:",
-        "if False:",
+        "unresponsive=overview.links.keys() - replied,",
+        "",
         fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(

@@ -232,3 +232,8 @@ def status_rows(shown: list[str]) -> dict[str, str]:
     """Map ids to their rows in the output of `status`, without the change marks."""
     split = [line.strip().removeprefix("*").split() for line in shown]
     return {words[0]: " ".join(words[1:]) for words in split if words and words[0].isdigit()}
+
+
+def sentences(shown: list[str]) -> list[str]:
+    """Extract the items of a bulleted list, joining wrapped lines."""
+    return [" ".join(part.split()) for part in "\n".join(shown).split("\n- ")[1:]]

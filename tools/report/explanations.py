@@ -5,15 +5,20 @@ For a get, this module only collects the facts. The sentences come from control/
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import partial
+from itertools import takewhile
+from operator import itemgetter
 from typing import assert_never
 
 from base.formats.causes import Cause
 from base.formats.commands import Command
 from base.system.display import capital
-from control.explain import DataLoss, Dependency, GetFacts, HeldWrite, Outage, explain, in_line
+from control.explain import Dependency, GetFacts, explain
+from control.replication_record import Transfer, may_have_carried
+from control.whereabouts import Cite, DataLoss, HeldWrite, Outage, Whereabouts, cite_from, in_line
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
 
 
@@ -37,7 +42,13 @@ class _Explainer:
         self._servers = {
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
-        self._stabilizes = [number for number, event in enumerate(timeline.events) if event.command_name == "stabilize"]
+        self._siblings: dict[tuple[int, str], list[tuple[int, tuple[int, ...]]]] = defaultdict(list)  # by position
+        for event in timeline.events:
+            for conflict in event.conflicts:
+                self._siblings[event.process, conflict.key].append((event.position, conflict.siblings))
+        transfers = list(self._find_transfers())
+        self._transfer_events = [event for event, _ in transfers]
+        self._transfers = [transfer for _, transfer in transfers]
         self._connections = _connections_at_failures(timeline)
 
     def explain(self, operation: TimelineOperation) -> list[str]:
@@ -65,7 +76,8 @@ class _Explainer:
         for server in servers:
             if server in self._servers:
                 outage = self._outage(self._servers[server], start)
-                text += f"; {'it' if len(servers) == 1 else f'server {server}'} {outage}{in_line(outage.where)}"
+                subject = "it" if len(servers) == 1 else f"server {server}"
+                text += f"; {subject} {outage}{in_line(outage.where, self._cite(operation))}"
         return f"{capital(text)}."
 
     def _explain_put(self, operation: TimelineOperation) -> list[str]:
@@ -83,75 +95,111 @@ class _Explainer:
         if get.seen is not None and get.seen_by is not None:
             write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
             dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
-        asked = [(self._id(answer.server), self._held_write(answer.held)) for answer in get.asked]
-        facts = GetFacts(self._id(get.client), get.key, dependency, asked, self._gossiped_from(get))
-        if get.outcome == "ERR_DEP" and dependency and asked:
-            self._add_err_dep_facts(facts, get, dependency.timestamp)
+        asked = [(self._id(one.server), None if one.held is None else self._held_write(one.held)) for one in get.asked]
+        facts = GetFacts(self._id(get.client), get.key, dependency, asked, self._gossiped_from(get), self._cite(get))
+        facts.is_err_dep = get.outcome == "ERR_DEP"
+        if facts.is_err_dep and dependency and asked:
+            facts.whereabouts = self._whereabouts(get, dependency.timestamp)
+        elif get.outcome == "value" and asked:
+            facts.losers = [self._held_write(loser) for loser in get.asked[-1].losers]
         return facts
 
+    def _cite(self, operation: TimelineOperation) -> Cite:
+        return partial(cite_from, operation.where, is_prompt=self._timeline.scripts == ["the prompt"])
+
+    def _find_transfers(self) -> Iterator[tuple[int, Transfer]]:
+        """Yield what each command that replicates writes can have moved, with its event."""
+        for number, event in enumerate(self._timeline.events):
+            if event.command is None or event.command.name not in ("stabilize", "gossip"):
+                continue
+            if any(later.kind == "error" for later in self._rest_of_command(number + 1)):
+                yield number, Transfer.within([self._servers], is_certain=False)
+            elif event.command.name == "gossip":
+                yield number, Transfer([(event.command.ids[:1], event.command.ids[1:])])
+            else:
+                yield number, Transfer.within(self._partitions(number))
+
+    def _partitions(self, event: int) -> list[list[int]]:
+        """Return the partitions after an event, by server id."""
+        count = bisect_right(self._timeline.partitions, event, key=itemgetter(0))
+        partitions = self._timeline.partitions[count - 1][1] if count else []
+        return [[self._id(server) for server in partition] for partition in partitions]
+
     def _gossiped_from(self, get: TimelineOperation) -> int | None:
-        """Return the server that accepted the put of an answer, if it is another one and no stabilize has run since."""
+        """Return the server that accepted the put of an answer, unless commands can have brought it from there."""
         if get.write is None or not get.asked or (number := self._timeline.writes[get.write].operation) is None:
             return None
-        put, answer = self._timeline.operations[number], get.asked[-1]
-        if any(stored.server == answer.server for stored in put.asked):
+        put, server = self._timeline.operations[number], get.asked[-1].server
+        if server not in self._reached[put.timestamp]:  # it came from a copied disk
             return None
-        if bisect_left(self._stabilizes, put.asked[0].event) < bisect_left(self._stabilizes, answer.event):
-            return None
-        return self._id(put.asked[-1].server)
+        origins = [self._id(stored.server) for stored in put.asked]
+        between = range(*(bisect_left(self._transfer_events, one.command) for one in (put, get)))
+        return None if may_have_carried(self._transfers, between, origins, self._id(server)) else origins[-1]
 
-    def _held_write(self, index: int | None) -> HeldWrite | None:
-        if index is None:
-            return None
+    def _held_write(self, index: int) -> HeldWrite:
         write = self._timeline.writes[index]
         if write.operation is None:
             return HeldWrite(write.value, write.timestamp)
         put = self._timeline.operations[write.operation]
         return HeldWrite(write.value, write.timestamp, self._id(put.client), put.where)
 
-    def _add_err_dep_facts(self, facts: GetFacts, get: TimelineOperation, timestamp: int) -> None:
-        """Record which servers held a write as recent as *timestamp* when the last server answered the get."""
-        timeline, event = self._timeline, get.asked[-1].event
-        holders, restarts = self._replay(get.key, timestamp, event)
+    def _whereabouts(self, get: TimelineOperation, required: int) -> Whereabouts:
+        """Find the servers with a write as recent as *required* when the last server answered the get."""
+        event = get.asked[-1].event
+        position = self._timeline.events[event].position
+        holders, losses = self._replay(get.key, required, position)
         found_dead = self._found_dead(event)
-        running = {uptime.process for uptime in timeline.uptimes if uptime.includes(event)} - found_dead
-        partitions = next((partitions for since, partitions in reversed(timeline.partitions) if since <= event), [])
-        facts.is_err_dep = True
-        facts.up_to_date = [self._id(server) for server in holders & running]
-        facts.partitions = [[self._id(server) for server in partition] for partition in partitions]
-        for server in holders - running:
-            facts.down[self._id(server)] = Outage() if server in found_dead else self._outage(server, event)
-        for server, restart in restarts.items():
-            recovery = timeline.events[restart].recovery
-            cause = "corrupted" if recovery and recovery.corruptions else "lost"
-            command = self._command_before(restart)
-            facts.lost[self._id(server)] = DataLoss(cause, command.where if command else "")
+        started = {uptime.process for uptime in self._timeline.uptimes if uptime.began <= event}
+        running = {uptime.process for uptime in self._timeline.uptimes if uptime.includes(event)} - found_dead
+        # The master reports a death that the get has noticed, and removes the server's links, only afterwards.
+        end = event + sum(1 for _ in self._rest_of_command(event + 1)) if found_dead else event
+        return Whereabouts(
+            running={self._id(server): self._held_write(holders[server]) for server in running & holders.keys()},
+            as_sibling=[
+                self._id(server)
+                for server in running & holders.keys()
+                if required in self._loser_timestamps(server, get.key, position)
+            ],
+            down={
+                self._id(server): (self._held_write(write), self._outage(server, end))
+                for server, write in holders.items()
+                if server not in running
+            },
+            lost={self._id(server): self._loss(write, restart) for server, (write, restart) in losses.items()},
+            partitions=self._partitions(end),
+            is_any_down=started != running,
+        )
 
-    def _replay(self, key: str, timestamp: int, event: int) -> tuple[set[int], dict[int, int]]:
-        """Replay the changes to *key* up to *event*, looking for writes at least as recent as *timestamp*.
+    def _replay(self, key: str, timestamp: int, last: int) -> tuple[dict[int, int], dict[int, tuple[int, int]]]:
+        """Replay the changes to *key* up to the position *last*, looking for writes at least as recent as *timestamp*.
 
-        Return the servers that hold such a write and, for each server that has lost it, the event of its restart.
+        Return the servers that hold such a write, and those that have lost one, with the event of their restart.
         """
-        holders: set[int] = set()
-        restarts: dict[int, int] = {}
-        last = self._timeline.events[event].position
+        holders: dict[int, int] = {}
+        losses: dict[int, tuple[int, int]] = {}
         for position, change in self._changes[key]:
             if position > last:
                 break
             if change.write is not None and self._timeline.writes[change.write].timestamp >= timestamp:
-                holders.add(change.server)
-                restarts.pop(change.server, None)
+                holders[change.server] = change.write
+                losses.pop(change.server, None)
             elif change.server in holders:
-                holders.remove(change.server)
-                restarts[change.server] = change.event
-        return holders, restarts
+                losses[change.server] = holders.pop(change.server), change.event
+        return holders, losses
+
+    def _loser_timestamps(self, server: int, key: str, position: int) -> list[int]:
+        changes = self._siblings[server, key]
+        count = bisect_right(changes, position, key=itemgetter(0))
+        return [self._timeline.writes[loser].timestamp for loser in changes[count - 1][1][1:]] if count else []
+
+    def _loss(self, write: int, restart: int) -> DataLoss:
+        command = self._command_before(restart)
+        return DataLoss(self._held_write(write), command.where if command else "")
 
     def _found_dead(self, start: int) -> set[int]:
         """Return the servers that the get at event *start* found dead. The master reports them only afterwards."""
         dead: set[int | None] = set()
-        for event in self._events_from(start):
-            if event.kind == "command":
-                break
+        for event in self._rest_of_command(start):
             if event.problem and event.problem.cause.kind == "died":
                 dead.add(event.problem.cause.node)
         return {process for server, process in self._servers.items() if server in dead}
@@ -164,9 +212,10 @@ class _Explainer:
             return Outage(killed=True, where=command.where)
         return Outage()
 
-    def _events_from(self, start: int) -> Iterator[TimelineEvent]:
+    def _rest_of_command(self, start: int) -> Iterator[TimelineEvent]:
+        """Yield the events from *start* until the next command."""
         events = self._timeline.events
-        return (events[index] for index in range(start, len(events)))
+        return takewhile(lambda event: event.kind != "command", map(events.__getitem__, range(start, len(events))))
 
     def _command_before(self, end: int) -> TimelineEvent | None:
         earlier = (self._timeline.events[index] for index in reversed(range(end)))

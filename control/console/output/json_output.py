@@ -99,6 +99,8 @@ class JsonOutput(TrackedOutput):
     def snapshot(self, cluster: Cluster, since: int) -> None:
         fields: dict[str, Any] = {"type": "snapshot", "number": self._snapshots.number + 1}
         try:
+            if why := self._explain_answer():
+                fields["why"] = why
             fields |= self._snapshots.take(cluster, since)
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)

@@ -21,7 +21,7 @@ from control.language.script_reader import ScriptStep
 from control.membership import Overview
 
 if TYPE_CHECKING:
-    from control.explain import SessionTracker
+    from control.explain import Answered, SessionTracker
 
 COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
 RESET_COLOUR = "\x1b[0m"
@@ -131,13 +131,22 @@ class TrackedOutput(TextOutput):
         super().__init__()
         self.tracker = tracker
         self._step: ScriptStep | None = None
+        self._answered: Answered | None = None  # the last command, if it is a get that returned a value or ERR_KEY
 
     def begin_step(self, step: ScriptStep) -> None:
         self._step = step
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         super().answer(step, command, outcome)
+        self._answered = None
+        if isinstance(outcome, Value | NoValue):
+            self._answered = self.tracker.answered(command, outcome, step.where)
         self.tracker.done(command, outcome, step.where)
+
+    def _explain_answer(self) -> list[str]:
+        """Explain the last command once, if it is a get that returned a value or ERR_KEY. This may query servers."""
+        answered, self._answered = self._answered, None
+        return self.tracker.why_answered(answered) if answered else []
 
     def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
         self._track_failure(uncertain)
@@ -147,10 +156,11 @@ class TrackedOutput(TextOutput):
         """Track a failed command that may have taken effect anyway."""
         if self._step is None or self._step.command is None:
             return
+        self._answered = None
         if isinstance(uncertain, UncertainPutError):
             self.tracker.uncertain(self._step.command, uncertain.timestamp, self._step.where)
-        elif self._step.command.name == "stabilize":
-            self.tracker.stabilized(is_complete=False)
+        elif self._step.command.name in ("stabilize", "gossip"):
+            self.tracker.replication_failed()
         elif isinstance(uncertain, transport.CallInterruptedError):
             self.tracker.interrupted(self._step.command, self._step.where)
 
@@ -162,8 +172,8 @@ class TrackedOutput(TextOutput):
 class PromptOutput(TrackedOutput):
     """The output of the prompt, which keeps an explanation of each get for `why`.
 
-    An ERR_DEP or a conflict is explained as soon as the answer has been printed, because the servers may change before
-    the user asks. This takes up to half a second if a server is unresponsive.
+    A get is explained as soon as its answer has been printed, because the servers may change before the user asks.
+    This takes up to half a second if a server is unresponsive.
     """
 
     def __init__(
@@ -179,13 +189,13 @@ class PromptOutput(TrackedOutput):
         self._until_interrupted = until_interrupted
         self._gossip_state = gossip_state
         self.explanations = Explanations()
-        self._unexplained: tuple[str, Command, list[str], Value | NoValue | None] | None = None
+        self._unexplained: tuple[str, Command, Value | NoValue | None] | None = None
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
-        if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
-            self._unexplained = step.where, command, self.tracker.why_answered(command, outcome, step.where), outcome
+        if isinstance(outcome, Value | NoValue):
+            self._unexplained = step.where, command, outcome
         elif isinstance(outcome, StaleAnswers):
-            self._unexplained = step.where, command, [], None
+            self._unexplained = step.where, command, None
         super().answer(step, command, outcome)
 
     def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
@@ -204,9 +214,6 @@ class PromptOutput(TrackedOutput):
         else:
             write_all(1, text)
         if self._unexplained is not None:
-            (where, command, reasons, outcome), self._unexplained = self._unexplained, None
-            if outcome is None:
-                reasons = self.tracker.why(command, where)
-            elif isinstance(outcome, Value):
-                reasons += self.tracker.conflicts(command.key, outcome, where)
+            (where, command, outcome), self._unexplained = self._unexplained, None
+            reasons = self.tracker.why(command, where) if outcome is None else self._explain_answer()
             self.explanations.add(where, command, reasons, outcome, self._gossip_state())

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from support.pages import data_of
-from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze
+from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze, sentences
 
 from base.diagnostics.tracing import read_run
 from scripts.dev.driver import command, processes, run, wait_until
@@ -42,11 +42,6 @@ STALE_SETUP = (
 def move_to_stale_server(terminal: Terminal) -> None:
     for line in STALE_SETUP:
         assert terminal.do(line) == []
-
-
-def sentences(shown: list[str]) -> list[str]:
-    """Extract the items of a bulleted list, joining wrapped lines."""
-    return [" ".join(part.split()) for part in "\n".join(shown).split("\n- ")[1:]]
 
 
 def write_script(home: Path, text: str) -> str:
@@ -93,7 +88,7 @@ def test_why_with_unresponsive_server(tmp_path: Path) -> None:
         move_to_stale_server(terminal)
         freeze(terminal, "server 0")
         assert terminal.do("get 5 colour") == ["colour:ERR_DEP"]
-        assert sentences(terminal.do("why"))[-1] == "Server 0 is unresponsive and may or may not have the write."
+        assert sentences(terminal.do("why"))[-1] == "Server 0 was unresponsive, and may or may not have had the write."
         assert terminal.do("killServer 0") == []
 
 

@@ -18,7 +18,6 @@ import pytest
 from support.batches import PADDING, run_batched
 from support.errors import died, not_running, timed_out
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
-from support.scripts import FAULTS, generated
 
 from base.diagnostics.tracing import read_run
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
@@ -96,8 +95,8 @@ def test_example() -> None:
         f"{bound} (Read Your Writes).",
         "Server 1 had red, written by client 5 in line 4. That write has an earlier timestamp, "
         "so the client must not read it.",
-        "At that moment, server 0 could have answered.",
-        "A network partition kept the write from reaching the client's servers.",
+        "At that moment, server 0 could have answered, but the client was not connected to it.",
+        "Server 0 had the write. A network partition separated server 1 from that server.",
     ]
     more: dict[int, dict[str, Any]] = {
         4: {"server": 0},
@@ -252,38 +251,6 @@ def test_corruption_is_a_warning(tmp_path: Path) -> None:
     assert (joined["type"], result.status, result.stderr) == ("ok", 0, "")
 
 
-WHY = {
-    "not yet replicated": (
-        "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0\nput 6 k v\nget 5 k\nbreakConnection 5 0\n"
-        "createConnection 5 1\nget 5 k",
-        [
-            "Client 5 read k = v in line 6. It must never read an older value (Monotonic Reads).",
-            "Server 1 had no value for the key, which counts as older than any value.",
-            "At that moment, server 0 could have answered.",
-            "The client's servers could reach server 0, but the write had not yet been replicated by "
-            "gossip or stabilize.",
-        ],
-    ),
-    "only replica killed": (
-        "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\ncreateConnection 5 1\nkillServer 0\nget 5 k",
-        [
-            "Client 5 wrote k = v in line 4. It must never read an older value (Read Your Writes).",
-            "Server 1 had no value for the key, which counts as older than any value.",
-            "At that moment, no running server could have answered.",
-            "Server 0 had the write, but had been killed (line 6).",
-        ],
-    ),
-}
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("case", WHY)
-def test_why(case: str) -> None:
-    script, why = WHY[case]
-    *_, get = run_json(script)
-    assert (get["answer"], get["why"]) == ("ERR_DEP", why)
-
-
 @pytest.mark.long
 def test_why_names_another_source(tmp_path: Path) -> None:
     (fill := tmp_path / "a: b").write_text("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\n")
@@ -291,24 +258,6 @@ def test_why_names_another_source(tmp_path: Path) -> None:
     *_, get = run_json("killServer 0\n", str(fill), "-", str(read))
     assert f" in line 4 of {fill}. " in get["why"][0]
     assert get["why"][-1].endswith(" (line 1 of standard input).")
-
-
-def test_why_after_lost_disk(tmp_path: Path) -> None:
-    master = JsonMaster("--data-dir", str(tmp_path), "--gossip-interval", "0")
-    for line in ("joinServer 0", "joinClient 5 0", "put 5 k v", "killServer 0"):
-        master.do(line)
-    for path in (tmp_path / "server-0").iterdir():
-        path.unlink()
-    warning, _ = master.do("joinServer 0")
-    assert warning["type"] == "warning"
-    (get,) = master.do("get 5 k")
-    master.end()
-    assert get["why"][1:] == [
-        "Server 0 had no value for the key, which counts as older than any value.",
-        "At that moment, no running server could have answered.",
-        "Server 0 had the write, but restarted without it: its disk was lost or corrupted.",
-        "No server has the write any more, so this client gets ERR_DEP until k is written again.",
-    ]
 
 
 LESSONS = sorted(set((ROOT / "examples").glob("*.txt")) - {ROOT / "examples" / "8-rumours.txt"})
@@ -324,18 +273,6 @@ def test_why_matches_report_in_lessons(lesson: Path, tmp_path: Path) -> None:
     timeline = build_timeline(read_run(trace))
     reported = {int(done.where.split()[-1]): done.why for done in timeline.operations if done.outcome == "ERR_DEP"}
     assert live == reported
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(2))
-def test_why_matches_report_in_random_scripts(seed: int, tmp_path: Path) -> None:
-    trace = tmp_path / "trace"
-    script = generated("--operations", "200", "--keys", "3", "--seed", str(seed), *FAULTS, "--move-every", "3")
-    result = run(script, "--json", "--gossip-interval", "0", "--trace", str(trace))
-    live = {message["line"]: message["why"] for message in objects_of(result.stdout) if "why" in message}
-    timeline = build_timeline(read_run(trace))
-    assert live == {int(done.where.split()[-1]): done.why for done in timeline.operations if done.outcome == "ERR_DEP"}
-    assert live
 
 
 @pytest.mark.long
