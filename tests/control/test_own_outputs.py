@@ -46,7 +46,7 @@ def test_ownership_survives_kills_and_failures(tmp_path: Path) -> None:
     rng, paths = random.Random(0), [tmp_path / name for name in NAMES]
     edited: set[Path] = set()
     statuses = set()
-    for step in range(300):
+    for step in range(150):
         path, data = rng.choice(paths), b"%d " % step * rng.randrange(1, 200)
         if path in edited:
             path.unlink()

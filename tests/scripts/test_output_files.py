@@ -111,6 +111,7 @@ def test_own_output_is_replaced_until_it_is_edited(folder: Path) -> None:
     ("arguments", "output"),
     [
         ("report ours", "report.html"),
+        ("outcomes mine --report page.html", "page.html"),
         ("autograder tests", "autograder.zip"),
         ("many -o new tests", "new/large.out"),
         ("lesson -o new tests/large.txt", "new/printed"),

@@ -74,13 +74,16 @@ def test_permissions_of_file_and_folder(file: Path) -> None:
 @pytest.mark.parametrize(
     ("size", "limit", "expected"), [(3, 50, b"xxx"), (40, 50, b"x" * 40), (99, 50, EARLIER), (9, 5, EARLIER)]
 )
-def test_mount_point_is_written_in_place(file: Path, size: int, limit: int, expected: bytes) -> None:
-    (point := file.with_name("point")).touch()
-    mounted = ["sh", "-c", """exec unshare -Urm sh -c 'mount --bind "$0" "$1" && shift && exec "$@"' "$@" """, "sh"]
-    if errors_of([*mounted, file, point, "true"]):
+@pytest.mark.parametrize("folder_mode", ["rw", "ro"])
+def test_mount_point_is_written_in_place(file: Path, folder_mode: str, size: int, limit: int, expected: bytes) -> None:
+    (folder := file.with_name("folder")).mkdir()
+    (point := folder / "point").touch()
+    mounts = f'mount --bind -o {folder_mode} "$1" "$1" && mount --bind "$0" "$1/point" && shift && exec "$@"'
+    mounted = ["env", "unshare", "-Urm", "sh", "-c", mounts, file, folder]
+    if errors_of([*mounted, "true"]):
         pytest.skip("needs user namespaces")
-    assert bool(errors_of([*mounted, file, point, *writer(point, size, limit)])) == (expected == EARLIER)
-    assert (file.read_bytes(), sorted(os.listdir(file.parent))) == (expected, ["file", "point"])
+    assert bool(errors_of([*mounted, *writer(point, size, limit)])) == (expected == EARLIER)
+    assert (file.read_bytes(), os.listdir(folder)) == (expected, ["point"])
 
 
 @pytest.mark.parametrize("is_blocking", [True, False])
