@@ -15,15 +15,23 @@ const toggle = ({ pairs, isBroken }) => (isBroken ? link : cut)(pairs);
 /** Returns the id of the node that an event hit, or null. */
 const nodeOf = ({ target }) => target.closest("[data-id]")?.dataset.id ?? null;
 
+/** A finger on a client drags it. Anywhere else it may scroll the page, which cancels the gesture (see picture.css).
+ *
+ *  A tap must not click too, because the page may have scrolled a button under the finger by then. The listener is on the
+ *  touched element, since its touchend reaches no ancestor if a redraw has replaced it. */
+function onTouch(touch) {
+  const cancel = (event) => event.cancelable && event.preventDefault();
+  if (touch.target.closest(".client")) cancel(touch);
+  else touch.target.addEventListener("touchend", cancel, { once: true });
+}
+
 export class Gestures {
   /** `run` takes a builder (see commands.js). `select` is called with the id of a node, or with null. */
   constructor(picture, run, select) {
     Object.assign(this, { picture, run, select });
     picture.svg.addEventListener("pointerdown", (event) => this.onPress(event));
     picture.svg.addEventListener("mousedown", (event) => event.preventDefault()); // leave the focus to `select`
-    // A tap must not click too, because the page may have scrolled a button under the finger by then. Cancelling
-    // touchend would not do: it never gets here if a redraw has replaced the element that was touched.
-    picture.svg.addEventListener("touchstart", (event) => event.preventDefault(), { passive: false });
+    picture.svg.addEventListener("touchstart", onTouch, { passive: false });
     picture.svg.addEventListener("keydown", (event) => this.onKey(event));
   }
 
