@@ -7,7 +7,18 @@ from typing import Any
 
 import pytest
 from support.pages import resize
-from support.play_page import LAPTOP, OVERLAPS, PHONE, assert_unmoved, expect, open_lesson, places, run_step, shown
+from support.play_page import (
+    LAPTOP,
+    OVERLAPS,
+    PHONE,
+    assert_unmoved,
+    expect,
+    open_lesson,
+    places,
+    run_step,
+    shown,
+    texts,
+)
 from support.playing import INITIAL_LINES, PlayProcess
 
 
@@ -34,6 +45,17 @@ def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess
     before = places(page)
     shown(page, len(play.do("killServer 2")))
     assert_unmoved(before, places(page))
+
+
+def test_values_are_cut_only_where_there_is_no_room(page: Any, play: PlayProcess) -> None:
+    resize(page, LAPTOP)
+    play.post("exercise", name="shopping-cart", number=0)
+    shown(page, len(play.do("put 10 cart green tea+ice cream", "put 11 cart green tea+fig", "stabilize")))
+    assert texts(page, ".server .siblings")[0].startswith("sibling: green tea+ice cream")
+    assert page.evaluate(OVERLAPS) == []
+    resize(page, PHONE)
+    shown(page, len(play.do(f"put 10 cart {'tea+' * 10}")))
+    assert "…" in texts(page, ".server .value")[0]
 
 
 @pytest.mark.parametrize("size", [LAPTOP, PHONE], ids=["laptop", "phone"])

@@ -4,6 +4,8 @@ import { withoutEnd } from "../../report/page/omissions.js";
 
 export const byId = (id) => document.getElementById(id);
 
+export const phone = matchMedia("(max-width: 900px)"); // as for phone.css
+
 const present = (children) => children.flat(2).filter(Boolean);
 
 function populate(node, attributes, children) {

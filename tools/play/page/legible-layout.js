@@ -1,12 +1,13 @@
 // Finds a layout in which the clocks can be read. A diagram that is too large for the stage is scaled down, text and all.
 // Before its clocks get too small, the nodes move closer together instead, and then a lesson gives up their fixed
-// places. If that is not enough, the diagram has no clocks.
+// places. If that is not enough, the diagram has no clocks. Long values are cut only as far as the room requires.
 
 import { hasCollisions, layOut } from "./cluster-layout.js";
 import { layOutFixed } from "./fixed-layout.js";
-import { measureLabels } from "./labels.js";
+import { MAX_LENGTHS, measureLabels } from "./labels.js";
 
 const MIN_SCALE = 11.1 / 16; // a write's clock, which has 16 px in picture.css, must keep 11 px
+const MIN_SCALE_FOR_VALUES = 13 / 16; // a diagram shrinks no further to show more of a value
 const PHONE_HEIGHTS = [180, 240, 300, 360, 420, 480, 540]; // pixels
 const MAX_SQUEEZED_NODES = 20; // with more, the search is slow, and unlikely to succeed
 const MAX_CACHED = 50;
@@ -46,10 +47,21 @@ function cachedStyle(view, { width, height }, labels) {
 
 /** Returns {positions, scale, labels, view} for a stage of this size. That view has no clocks if they don't fit. */
 export function layOutLegibly(view, size) {
-  const labels = measureLabels(view, size);
+  let best = layOutWithLength(view, size, MAX_LENGTHS[0]);
+  if (!best) return layOutLegibly({ ...view, showsClocks: false, showsNodeClocks: false }, size);
+  const minScale = Math.min(best.scale, MIN_SCALE_FOR_VALUES);
+  for (const maxLength of MAX_LENGTHS.slice(1)) {
+    const wider = !best.labels.isWhole && layOutWithLength(view, size, maxLength);
+    if (!wider || wider.scale < minScale) break;
+    best = wider;
+  }
+  return best;
+}
+
+function layOutWithLength(view, size, maxLength) {
+  const labels = measureLabels(view, size, maxLength);
   const style = view.showsClocks ? cachedStyle(view, size, labels) : { plan: view.plan, squeeze: UNSQUEEZED };
-  if (style) return { ...arrange(view.state, size, labels, style), labels, view };
-  return layOutLegibly({ ...view, showsClocks: false, showsNodeClocks: false }, size);
+  return style && { ...arrange(view.state, size, labels, style), labels, view };
 }
 
 /** Returns the height that a phone's stage needs for the clocks, or 0 if there are none or no height is enough. */

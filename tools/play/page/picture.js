@@ -9,7 +9,7 @@ import {
   SERVER_RADIUS,
 } from "./cluster-layout.js";
 import { DISK, drawDisk } from "./disk.js";
-import { byId, svgElement, update } from "./elements.js";
+import { byId, phone, svgElement, update } from "./elements.js";
 import { ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
 import { clientLook, linesOfLabel, serverLook } from "./labels.js";
@@ -24,7 +24,6 @@ const TIMER_RADIUS = SERVER_RADIUS + 5;
 const BEND = 0.15; // of a curved link, relative to its length
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
-const phone = matchMedia("(max-width: 900px)"); // as for phone.css
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
@@ -126,7 +125,7 @@ export class Picture {
       labels = [],
       answer,
       description,
-    } = (isClient ? clientLook : serverLook)(this.view, id);
+    } = (isClient ? clientLook : serverLook)(this.view, id, this.labelSizes.maxLength);
     const isRunning = (isClient ? state.clients : state.servers).get(id);
     const clock = showsNodeClocks && isRunning && state.clock(id);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
