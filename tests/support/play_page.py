@@ -152,6 +152,15 @@ def press(page: Any, key: str, label: str) -> None:
     shown(page)
 
 
+def pause_at_a_message(page: Any) -> None:
+    """Have Pause pressed as soon as the next message is drawn."""
+    page.evaluate("""new MutationObserver((_, observer) => {
+        if (!stage.querySelector(".message")) return;
+        observer.disconnect();
+        pause.onclick();
+    }).observe(stage, {childList: true, subtree: true})""")
+
+
 def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
     """Open a lesson, and wait until its setup is shown."""
     play.post("lesson", name=name)

@@ -16,7 +16,9 @@ from scripts.dev.driver import wait_until
 from support.pages import wait_for_frame
 from support.play_page import BRANCH_UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
-from tools.play.live_script import DONE, HEADER, WAITING
+from tools.play.entries import DONE, WAITING
+from tools.play.lessons import NOTE
+from tools.play.live_script import HEADER
 
 SLOW_PUT = "put 51 tea slow"
 SLOW_LINES = ["joinClient 51 {}", "shapeConnection 51 {} 60s", SLOW_PUT]
@@ -147,7 +149,7 @@ class PlayWalk:
         present = f'html[data-shown="{len(self.play.executed())}"]'
         if not self.is_lesson or not self.page.locator(present).count() or self.page.inner_text("#go-on") == "Skip":
             return None
-        return [text.replace(" pasted", "") for text in texts(self.page, "#context, #sentence")]
+        return texts(self.page, "#context, #sentence")
 
     def pick(self, selector: str, attribute: str) -> str | None:
         """Let the picture come to rest, unless it is paused, and return an attribute of a random element."""
@@ -182,8 +184,11 @@ class PlayWalk:
         return f"After line {index + 1}." in self.page.text_content("#notice")
 
     def add_lines(self, act: Callable[[], object], expected: list[str] | None = None) -> list[str]:
-        """Check that an action only adds lines, at the selected one. Without *expected*, each must have an effect."""
-        selected = self.page.text_content("#notice").partition("After line ")[2].partition(".")[0]
+        """Check that an action only adds lines, at the shown one. Without *expected*, each must have an effect."""
+        if "Playing again" in self.page.text_content("#notice"):  # the line on the screen must not move on
+            self.page.locator("#pause").evaluate("button => button.textContent === 'Pause' && button.onclick()")
+            wait_for_frame(self.page)
+        selected = "".join(re.findall(r"line (\d+)", self.page.text_content("#notice p:last-child")))
         before, caption = self.script, self.lesson_page()
         step = self.page.inner_text("#topic").split(" · ")[:2]
         act()
@@ -200,7 +205,8 @@ class PlayWalk:
         if caption or (selected and self.is_lesson):
             self.check_detour(caption, step, after.done[kept:])
         if expected:
-            assert after.done[kept:] == expected, "the page did not do what was typed"
+            typed = [line.replace(NOTE, "# ") for line in after.done[kept:]]
+            assert typed == expected, "the page did not do what was typed"
         for end in () if expected else range(kept, len(after.done)):
             assert topology(after.done[: end + 1]) != topology(after.done[:end]), "a command is out of date"
         return after.done[kept:]

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 from support import forking
-from tools.play.live_script import DONE, RUNNING, WAITING
+from tools.play.entries import DONE, RUNNING, WAITING
 
 PLAY = (sys.executable, str(ROOT / "scripts" / "play.py"))
 

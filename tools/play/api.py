@@ -11,6 +11,7 @@ from base.system.text import NotTextError, clean, is_blank_or_comment
 from control.language import grammar
 from control.language.advice import suggest_fix
 from tools.play import goals, lessons
+from tools.play.entries import Progress, ScriptUpdate, Update
 from tools.play.live_cluster import Json
 from tools.play.live_script import LiveScript
 
@@ -79,19 +80,17 @@ class PlayApi:
         match path:
             case "/news":
                 updates = self.script.updates(int(request["seen"]), LONG_POLL_SECONDS if request.get("wait") else 0.0)
-                return updates | self._describe()
+                return {**self._describe(updates)}
             case "/do":
-                lines = _validate_all(request["lines"])
-                if (back_to := _line_count(request.get("back_to"))) is not None:
-                    self.script.insert_earlier(lines, back_to)
-                else:
-                    self.script.insert(lines, _line_count(request.get("after")))
+                self._insert(request)
             case "/write":
                 self.script.edit(_script_lines(_encode(request["text"])), _line_count(request.get("place")))
             case "/undo":
                 self.script.undo()
             case "/redo":
                 self.script.redo()
+            case "/restore-lesson":
+                self.script.restore_lesson(max(0, int(request["place"])))
             case "/go-on":
                 self.script.advance()
             case "/go-back":
@@ -112,28 +111,35 @@ class PlayApi:
                 return None
         return {}
 
+    def _insert(self, request: Any) -> None:
+        lines = _validate_all(request["lines"])
+        if (back_to := _line_count(request.get("back_to"))) is not None:
+            self.script.insert_earlier(lines, back_to)
+        else:
+            self.script.insert(lines, _line_count(request.get("after")))
+
     def _open_solution(self) -> None:
         exercise = lessons.find_exercise(self.script.lines())
         if exercise is None:
             raise InputError("this script is not an exercise")
         self.script.open(exercise.solution())
 
-    def _describe(self) -> Json:
-        """Say whether the script is a lesson or an exercise, and how to present it."""
+    def _describe(self, update: ScriptUpdate) -> Update:
+        """Add whether the script is a lesson or an exercise, and how to present it."""
         lines = self.script.lines()
         name, exercise = lessons.find_name(lines), lessons.find_exercise(lines)
         return {
+            **update,
             "title": self.title,
             "name": name,
             "clocks": name in lessons.WITH_CLOCKS,
             "disks": name in lessons.WITH_DISKS,
             "lesson": lessons.is_lesson(lines),
-            "exercise": exercise and self._progress(exercise),
+            "exercise": self._progress(exercise) if exercise else None,
         }
 
-    def _progress(self, exercise: lessons.Exercise) -> Json:
-        missing = goals.find_missing_part(exercise, self.script.executed())
-        return {"task": exercise.task, "solved": missing is None, "missing": missing}
+    def _progress(self, exercise: lessons.Exercise) -> Progress:
+        return {"task": exercise.task, "missing": goals.find_missing_part(exercise, self.script.executed())}
 
 
 def _line_count(field: Any) -> int | None:

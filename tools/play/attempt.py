@@ -1,6 +1,6 @@
 """What a student has done in an exercise: the commands, and the state of the cluster after each.
 
-goals.py searches this record. As in live_cluster.py, a *version* is the line of the put that wrote it.
+goals.py searches this record. As in entries.py, a *version* is the line of the put that wrote it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from base.formats.commands import CommandName
 from control.language import grammar
 from node.protocol.shaping import Shape
 from router import find_partitions
-from tools.play.live_cluster import Json, held_versions
+from tools.play.entries import Change, Entry
+from tools.play.live_cluster import held_versions
 
 
 @dataclass(frozen=True)
@@ -60,8 +61,8 @@ class State:
         """Return whether a server is running, and that version is the winner of its key there."""
         return server in self.links and self.siblings(server, write.key)[:1] == [write.version]
 
-    def changed_by(self, change: Json) -> State:
-        """Return the state after a change (see live_cluster.py)."""
+    def changed_by(self, change: Change) -> State:
+        """Return the state after a change."""
         links = self.links | change.get("servers", {})
         held = held_versions(change)
         stores = self.stores | {server: {} for server in change.get("whole", ())}
@@ -119,13 +120,15 @@ class Step:
 class Attempt:
     """The steps so far, in order. The first is the empty cluster."""
 
-    def __init__(self, entries: Sequence[Json]) -> None:
-        """Follow the executed entries of a script (see live_script.py)."""
+    def __init__(self, entries: Sequence[Entry]) -> None:
+        """Follow the executed entries of a script."""
+        self.commands = {line: entry for line, entry in enumerate(entries, 1) if entry["type"] != "skipped"}
+        """The entry of each line that has a command, successful or not."""
         self.steps = [Step(0, 0, State(), [])]
         self._arrivals: dict[int, dict[int, Step]] = defaultdict(dict)
         for line, entry in enumerate(entries, 1):
             for position, change in enumerate(entry["changes"]):
-                links = [frozenset((sender, receiver)) for sender, receiver, _ in change.get("told", ())]
+                links = [frozenset((one["from"], one["to"])) for one in change.get("transfers", ())]
                 step = Step(len(self.steps), line, self.now.changed_by(change), links)
                 self._add(_with_command(step, entry) if position == 0 and entry["type"] == "ok" else step, change)
         self.puts = self.named("put")
@@ -134,7 +137,7 @@ class Attempt:
         self.writes = {put.version: put for put in self.puts}
         """The put of each version, unless that put was uncertain."""
 
-    def _add(self, step: Step, change: Json) -> None:
+    def _add(self, step: Step, change: Change) -> None:
         self.steps.append(step)
         for (server, _), versions in held_versions(change).items():
             for version in versions:
@@ -174,7 +177,14 @@ class Attempt:
                     yield put, step
 
 
-def _with_command(step: Step, entry: Json) -> Step:
-    fields = {name: entry[name] for name in ("text", "ids", "key", "server", "version") if name in entry}
-    is_refused = entry.get("answer") == "ERR_DEP" and "version" not in entry  # a value may be spelled the same
-    return replace(step, name=entry["f"], is_refused=is_refused, **fields)
+def _with_command(step: Step, entry: Entry) -> Step:
+    return replace(
+        step,
+        name=entry["f"],
+        text=entry["text"],
+        ids=entry.get("ids", []),
+        key=entry.get("key", ""),
+        server=entry.get("server", -1),
+        version=entry.get("version", 0),
+        is_refused=entry.get("answer") == "ERR_DEP" and "version" not in entry,  # a value may be spelled the same
+    )

@@ -5,6 +5,7 @@ comment, followed by the commands of a solution. Lines that start with `> ` are 
 goals.py decides whether an exercise is solved.
 
 A comment that starts with `# Play: ` is a *direction* for the block of commands after it. docs/play.md lists them.
+One that starts with `#> ` is a *note* of the user's, and is never part of a lesson or an exercise.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from control.language import grammar
 from control.language.examples import DIRECTION, EXAMPLES, example_names
 
 ANSWER = "# Answer:"
+NOTE = "#> "
 EXERCISE = "# Exercise: "
 LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
 
@@ -162,7 +164,7 @@ def first_stop(lines: Sequence[str]) -> int:
 def next_stop(lines: Sequence[str], start: int) -> int:
     """Return the end of the step at *start*: a block of commands, its answer, and the next question."""
     stop = start
-    while stop < len(lines) and is_command(lines[stop]):
+    while stop < len(lines) and _is_in_block(lines[stop]):
         stop += 1
     return next_command(lines, stop)
 
@@ -176,8 +178,21 @@ def is_left_to_gossip(lines: Sequence[str]) -> bool:
     """Return whether the last line is a stabilize, and the comment before its block says to let gossip do its work."""
     if _command_name(lines[-1]) != "stabilize":
         return False
-    before_block = dropwhile(is_command, reversed(lines))
+    before_block = dropwhile(_is_in_block, reversed(lines))
     return LET_GOSSIP in map(comment_in, takewhile(lambda line: not is_command(line), before_block))
+
+
+def as_added_to(script: Sequence[str], typed: Sequence[str]) -> list[str]:
+    """Return typed lines in a form that neither changes a lesson or an exercise, nor turns a script into one."""
+    if not is_lesson([*script, *typed]) and not find_exercise([*script, *typed]):
+        return [*typed]
+    texts = filter(None, (line if is_command(line) else comment_in(line) for line in typed))
+    return [text if _is_in_block(text) else NOTE + text.removeprefix("#").lstrip() for text in texts]
+
+
+def _is_in_block(line: str) -> bool:
+    """Return whether a line continues a block of commands."""
+    return is_command(line) or f"{comment_in(line)} ".startswith(NOTE)
 
 
 def is_command(line: str) -> bool:

@@ -1,51 +1,23 @@
-"""One running cluster, with its answers and snapshots translated for the page.
-
-Timestamps and incarnation numbers differ from run to run, so the page gets names that depend only on the script. A
-*version* is the number of the line that wrote it; a larger number means a later timestamp. A *replica* is
-"SERVER.RESTARTS", such as "1.0" for the first incarnation of server 1. A *clock* maps replicas to counters.
-
-A *change* is an object with the fields that are not empty:
-
-    servers      {id: its neighbours, or null if it is dead}
-    clients      {id: its servers in order, or null if it is dead}
-    shapes       {"id id": delay, jitter and loss}
-    stores       {server: {key: the winning version}}; `whole` lists the servers for which this is the entire store
-    siblings     {server: {key: its versions, the winner first}}; a key that is only in `stores` has no others
-    seen         {client: {key: {version, clock}}}
-    clocks       {version: clock}
-    node_clocks  {server or client: its own clock}
-    relations    {version: {another version of the key: "before", "after" or "concurrent"}}; see write_relations.py
-    messages     in order, {from, to, lost: true}, or an exchange: {from, to, vector, writes: [version], clock, merged},
-                 where `clock` is the sender's, and `merged` is the receiver's afterwards. In a lesson's step of
-                 gossip, `elapsed` has the milliseconds since that began
-    told         the exchanges that carried writes, as [from, to, keys]
-    events       the texts of deaths and warnings
-
-While gossip runs, there are also times, in milliseconds (see gossip_timers.py). Each message has the `time` at which it
-arrived or was lost, and an exchange says when the receiver's timer is then `due`. For puts and link changes:
-
-    timers       {server: when its restarted gossip timer runs out}
-    time         when those timers were restarted
-"""
+"""One running cluster, with its answers and snapshots translated for the page (see entries.py)."""
 
 from __future__ import annotations
 
 import time
 from bisect import bisect
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import reduce
 from itertools import groupby
 from operator import itemgetter
-from typing import Any
+from typing import Any, cast
 
 from control.language import grammar
 from daadkvs import Run
+from tools.play.entries import Change, Clock, Message, Result, Seen
 from tools.play.gossip_timers import GossipTimers
 
 MAX_VALUE_LENGTH = 100
-"""The page gets only this many characters of a value. A result gives the true length of a longer one: as `length` for
-a put or get, and in `lengths`, by position in the store, for a printStore."""
+"""The page gets only this many characters of a value."""
 
 GOSSIP_POLL_SECONDS = 0.1
 
@@ -56,6 +28,7 @@ MAX_GOSSIP_SECONDS = 60.0
 """How long a lesson waits for gossip, which a user's slow links could delay for much longer."""
 
 Json = dict[str, Any]
+"""An object of the master's JSON mode."""
 
 
 class LiveCluster:
@@ -86,7 +59,7 @@ class LiveCluster:
         self._gossip_start: int | None = None
         """While `let_gossip` runs, the time of the run at which it began."""
 
-    def execute(self, first: int, lines: Sequence[str]) -> list[Json]:
+    def execute(self, first: int, lines: Sequence[str]) -> list[Result]:
         """Execute *lines*, which are numbered from *first*, and return the result of each."""
         results = [_parse(line) for line in lines]
         # The master's JSON mode accepts more than a script may contain, so invalid lines are not sent.
@@ -97,11 +70,11 @@ class LiveCluster:
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
 
-    def let_gossip(self) -> list[Json]:
+    def let_gossip(self) -> list[Change]:
         """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""
         self._gossip_start = start = _milliseconds(self._run.resume_gossip()["time"])
-        resumed = {"timers": self._timers.resume(start), "time": start}
-        change: Json = {}
+        resumed: Change = {"timers": self._timers.resume(start), "time": start}
+        change: Change = {}
         deadline = time.monotonic() + MAX_GOSSIP_SECONDS
         while not self._has_converged() and time.monotonic() < deadline:
             time.sleep(GOSSIP_POLL_SECONDS)
@@ -110,7 +83,7 @@ class LiveCluster:
         self._gossip_start = None
         return [resumed, change]
 
-    def observe_round(self) -> Json:
+    def observe_round(self) -> Change:
         """Like `observe`, but let a round of gossip finish, so that the page gets its exchanges together."""
         changes = [self.observe()]
         while "messages" in changes[-1] and len(changes) < MAX_ROUND_POLLS:
@@ -122,10 +95,9 @@ class LiveCluster:
         links = self._reported_status.get("servers", {})
         return all(self._stores[server] == self._stores[other] for server in links for other in links[server] or ())
 
-    def _result(self, line: int, answer: Json) -> Json:
-        result: Json = {
-            name: answer[name] for name in ("type", "f", "ids", "key", "server", "why", "error") if name in answer
-        }
+    def _result(self, line: int, answer: Json) -> Result:
+        copied = ("type", "f", "ids", "key", "server", "why", "error")
+        result = cast("Result", {name: answer[name] for name in copied if name in answer})
         self._command_time = _milliseconds(answer["time"] - answer["took"] // 2)
         match answer:
             case {"f": "joinServer", "type": "ok", "ids": [server_id]}:
@@ -135,7 +107,7 @@ class LiveCluster:
                 self._timestamps.append(timestamp)
                 self._writers.update([answer["server"]] if "server" in answer else ())
             case {"value": text} | {"answer": text}:
-                result |= _start_of("answer", text)
+                result |= {"answer": text[:MAX_VALUE_LENGTH], **_length_of(text)}
             case {"store": store}:
                 result["store"] = [[key, value[:MAX_VALUE_LENGTH]] for key, value in store]
                 if lengths := {at: len(value) for at, (_, value) in enumerate(store) if len(value) > MAX_VALUE_LENGTH}:
@@ -144,17 +116,17 @@ class LiveCluster:
             result["version"] = self._version(answer)
         return result
 
-    def observe(self) -> Json:
+    def observe(self) -> Change:
         """Return the change since the previous call."""
         snapshot = self._run.snapshot(self._snapshot_number)
         self._snapshot_number = snapshot["number"]
         stores = snapshot.get("clocks", [])
         exchanges = snapshot.get("exchanges", []) + snapshot.get("empty_exchanges", [])
         messages = sorted(exchanges + snapshot.get("lost", []), key=lambda message: message["time"])
-        siblings = snapshot.get("siblings", [])
+        siblings, told = snapshot.get("siblings", []), snapshot.get("told", [])
         writes = [write for source in stores + siblings + exchanges for write in source["versions"]]
         status = self._status_change(snapshot["status"]) if "status" in snapshot else {}
-        change: Json = {
+        change: Change = {
             **status,
             **self._restart_timers(status.get("servers", {}), _milliseconds(snapshot["time"])),
             "stores": {store["id"]: {one["key"]: self._version(one) for one in store["versions"]} for store in stores},
@@ -163,11 +135,12 @@ class LiveCluster:
             "clocks": {self._version(write): self._clock(write["clock"]) for write in writes},
             "node_clocks": {node["id"]: self._clock(node["clock"]) for node in snapshot.get("node_clocks", ())},
             "messages": [self._message(message) for message in messages],
-            "told": [[told["from"], told["to"], told["keys"]] for told in snapshot.get("told", ())],
+            "transfers": [{"from": one["from"], "to": one["to"], "keys": one["keys"]} for one in told],
+            "why": snapshot.get("why", []),
             "events": [event.text for event in self._run.events[self._reported_events :]],
         }
         self._reported_events = len(self._run.events)
-        change = {name: value for name, value in change.items() if value}
+        change = cast("Change", {name: value for name, value in change.items() if value})
         if stores:
             change["whole"] = [store["id"] for store in snapshot["stores"] if "whole" in store]
         for server in change.get("whole", ()):
@@ -176,42 +149,50 @@ class LiveCluster:
             self._stores[server][key] = versions
         return change
 
-    def _restart_timers(self, changed_links: Json, now: int) -> Json:
+    def _restart_timers(self, changed_links: Iterable[int], now: int) -> Change:
         """Return the fields `timers` and `time`, for the servers that have new links or have accepted a put."""
         now = self._command_time or now
-        timers = self._timers.restart({*map(int, changed_links), *self._writers}, now)
+        timers = self._timers.restart({*changed_links, *self._writers}, now)
         self._writers, self._command_time = set(), None
         return {"timers": timers, "time": now} if timers and self._timers.are_running else {}
 
-    def _status_change(self, status: Json) -> Json:
+    def _status_change(self, status: Json) -> Change:
         before = self._reported_status
         self._reported_status = {
             "servers": {server["id"]: server.get("links") for server in status["servers"]},
             "clients": {one["id"]: one["connections"] if one["state"] == "up" else None for one in status["clients"]},
             "shapes": {" ".join(map(str, link["ids"])): link["shape"] for link in status.get("shapes", ())},
         }
-        return {
+        changed = {
             name: dict(item for item in states.items() if item not in before.get(name, {}).items())
             for name, states in self._reported_status.items()
         }
+        return cast("Change", changed)
 
     def _siblings(self, store: Json) -> dict[str, list[int]]:
         by_key = groupby(store["versions"], itemgetter("key"))
         return {key: [*dict.fromkeys(map(self._version, writes))] for key, writes in by_key}
 
-    def _seen(self, session: Json) -> Json:
+    def _seen(self, session: Json) -> dict[str, Seen]:
         return {
             seen["key"]: {"version": self._version(seen), "clock": self._clock(seen["clock"])}
             for seen in session["versions"]
         }
 
-    def _message(self, message: Json) -> Json:
+    def _message(self, message: Json) -> Message:
         now, receiver = _milliseconds(message["time"]), message["to"]
-        ends = {"from": message["from"], "to": receiver, **({"time": now} if self._timers.are_running else {})}
+        ends: Message = {"from": message["from"], "to": receiver}
+        if self._timers.are_running:
+            ends["time"] = now
         if "vector" not in message:
             return {**ends, "lost": True}
-        clocks = {name: self._clock(message[name]) for name in ("vector", "clock", "merged")}
-        exchange = {**ends, **clocks, "writes": [*map(self._version, message["versions"])]}
+        exchange: Message = {
+            **ends,
+            "vector": self._clock(message["vector"]),
+            "clock": self._clock(message["clock"]),
+            "merged": self._clock(message["merged"]),
+            "writes": [*map(self._version, message["versions"])],
+        }
         due = self._timers.restart([receiver], now)[receiver]
         if self._timers.are_running:
             exchange["due"] = due
@@ -222,7 +203,7 @@ class LiveCluster:
     def _version(self, write: Json) -> int:
         return self._versions.get(write["timestamp"], 0)
 
-    def _clock(self, entries: list[list[int]]) -> dict[str, int]:
+    def _clock(self, entries: list[list[int]]) -> Clock:
         return {self._replica(server_id, incarnation): counter for server_id, incarnation, counter in entries}
 
     def _replica(self, server_id: int, incarnation: int) -> str:
@@ -235,17 +216,18 @@ class LiveCluster:
         return f"{server_id}.{bisect(self._starts[server_id], next_put) - 1}"
 
 
-def held_versions(change: Json) -> dict[tuple[int, str], list[int]]:
+def held_versions(change: Change) -> dict[tuple[int, str], list[int]]:
     """Return the siblings, the winner first, for each server and key that a change mentions."""
     stores, siblings = change.get("stores", {}), change.get("siblings", {})
     winners = {(server, key): [version] for server, store in stores.items() for key, version in store.items()}
     return winners | {(server, key): many for server, store in siblings.items() for key, many in store.items()}
 
 
-def _merge_changes(earlier: Json, later: Json) -> Json:
+def _merge_changes(earlier: Change, later: Change) -> Change:
     """Return one change with the effect of two."""
-    merged = _overlay(earlier, later)
-    merged |= {name: earlier.get(name, []) + items for name, items in later.items() if isinstance(items, list)}
+    first: Json = {**earlier}
+    joined = {name: first.get(name, []) + items for name, items in later.items() if isinstance(items, list)}
+    merged = cast("Change", _overlay(first, {**later}) | joined)
     for (server, key), versions in held_versions(later).items():
         if len(versions) == 1:
             merged.get("siblings", {}).get(server, {}).pop(key, None)
@@ -261,12 +243,12 @@ def _milliseconds(nanoseconds: int) -> int:
     return nanoseconds // 1_000_000
 
 
-def _start_of(field: str, value: str) -> Json:
-    """Return the start of a value as *field*, with its `length` if that is not all of it."""
-    return {field: value[:MAX_VALUE_LENGTH], "length": len(value)} if len(value) > MAX_VALUE_LENGTH else {field: value}
+def _length_of(value: str) -> Result:
+    """Return the field `length`, if the page gets only the start of this value."""
+    return {"length": len(value)} if len(value) > MAX_VALUE_LENGTH else {}
 
 
-def _parse(line: str) -> Json:
+def _parse(line: str) -> Result:
     """Return the part of a line's result that is known without executing it."""
     try:
         command = grammar.parse(line.encode())
@@ -274,4 +256,7 @@ def _parse(line: str) -> Json:
         return {"type": "error", "error": str(error)}
     if command is None:
         return {"type": "skipped"}
-    return _start_of("value", command.value.decode()) if command.known_name == "put" else {}
+    if command.known_name != "put":
+        return {}
+    value = command.value.decode()
+    return {"value": value[:MAX_VALUE_LENGTH], **_length_of(value)}

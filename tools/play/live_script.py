@@ -7,10 +7,8 @@ gossip starts a new cluster, which replays the script from the start. Without go
 unchanged lines are replayed in one batch and keep their recorded changes. With gossip, or after an event such as an
 external kill, each line is observed again.
 
-An *entry* is a line and its result, in the form that the page receives. The first of its `changes` (see
-live_cluster.py) happened while the line ran, and any others before the next line began. From these the page rebuilds
-the state of the cluster after any line. In a lesson, `origin` tells the lesson's own lines from the user's (see
-original_lesson.py). `text` is the line as it was written. The page recognizes it by `plain`, its usual spelling.
+An *entry* is a line and its result, in the form that the page receives (see entries.py). From the changes in the
+entries, the page rebuilds the state of the cluster after any line.
 
 A lesson may leave the work of a `stabilize` to gossip (the entry is `by_gossip`). Its cluster starts with gossip
 paused, and that line first lets gossip run until the servers agree. The `stabilize` itself then has no write left to
@@ -25,12 +23,14 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
+from typing import cast
 from uuid import uuid4
 
 from daadkvs import DaadkvsError, Run
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
-from tools.play.live_cluster import Json, LiveCluster
+from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Change, Entry, Result, ScriptUpdate
+from tools.play.live_cluster import LiveCluster
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
 from tools.play.undo_stack import ScriptVersion, Source, UndoStack
@@ -38,9 +38,6 @@ from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
 """How often an idle cluster is checked for deaths and gossip."""
-
-WAITING, QUEUED, RUNNING, DONE = range(4)
-"""The states of an entry. A lesson's lines are WAITING until the user continues."""
 
 HEADER = "# Made with daadkvs play"
 
@@ -58,28 +55,22 @@ class LiveScript:
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._has_gossip_steps = False
         self._changed = threading.Condition()
-        self._entries: list[Json] = []
+        self._entries: list[Entry] = []
         self._source = Source("", "", OriginalLesson([]))
         self._undo_stack = UndoStack()
         self._released = 0
         """How many entries may be executed; the rest are WAITING."""
+        # ScriptUpdate describes these.
         self._revision = 1
-        """Increases with every change. Each entry carries the revision in which it last changed."""
         self._generation = 1
-        """How many clusters have been started."""
         self._replayed = 0
-        """How many lines the current cluster executes only to catch up. The page doesn't animate them."""
         self._edition = 0
-        """How often the lines have been changed, which includes Undo and Redo."""
         self._is_unsaved = False
+        self._inserted: int | None = None
         self._branch: int | None = None
-        """If the latest change was a command at an earlier line, how many lines it has kept."""
         self._failure = ""
-        """Why the cluster has stopped; empty while it runs."""
         self._watchers = 0
         self._run: Run | None = None
-        self._original_run: Run | None = None
-        """The cluster that is executing a lesson's original, if any."""
         self._is_closed = False
         self._worker = threading.Thread(target=self._work, daemon=True)
         self._worker.start()
@@ -89,8 +80,8 @@ class LiveScript:
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
-            for run in filter(None, (self._run, self._original_run)):
-                run.close()
+            if self._run:
+                self._run.close()
         self._worker.join()
 
     # -- reading ---------------------------------------------------------------------------------------------
@@ -105,7 +96,7 @@ class LiveScript:
         """The name of the file that the script was opened from, if any."""
         return self._source.file_name
 
-    def updates(self, seen: int, timeout: float) -> Json:
+    def updates(self, seen: int, timeout: float) -> ScriptUpdate:
         """Return what has changed since revision *seen*, waiting up to *timeout* seconds for a change."""
         with self._changed:
             self._watchers += 1
@@ -113,15 +104,17 @@ class LiveScript:
             self._watchers -= 1
             return {
                 "revision": self._revision,
-                "age": self._generation,
-                "kept": self._replayed,
-                "trouble": self._failure,
-                "opened": self._source.token,
+                "generation": self._generation,
+                "replayed": self._replayed,
+                "failure": self._failure,
+                "token": self._source.token,
                 "edition": self._edition,
                 "can_undo": self._undo_stack.can_undo,
                 "can_redo": self._undo_stack.can_redo,
                 "unsaved": self._is_unsaved,
+                "inserted": self._inserted,
                 "branch": self._branch,
+                "deviations": self._source.lesson.deviations(self.executed(), self._gossips),
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
@@ -133,7 +126,7 @@ class LiveScript:
         with self._changed:
             return [entry["text"] for entry in self._entries]
 
-    def executed(self) -> list[Json]:
+    def executed(self) -> list[Entry]:
         """Return the entries that are done."""
         with self._changed:
             return [entry for entry in self._entries if entry["state"] == DONE]
@@ -148,14 +141,14 @@ class LiveScript:
     # -- editing ---------------------------------------------------------------------------------------------
 
     def open(self, lines: Sequence[str], file_name: str = "") -> None:
-        """Load a script and add a header that says how to run it.
+        """Load a script. A lesson stops after its setup.
 
-        A lesson gets no header, so that its lines have the same numbers as on its page. It stops after its setup.
+        A file or a lesson keeps its line numbers. Any other script gets a header that says how to run it.
         """
         with self._changed:
             if lessons.comment_in(lines[0]).startswith(HEADER):
                 lines = [self._header(), *lines[1:]]
-            elif not lessons.is_lesson(lines):
+            elif not file_name and not lessons.is_lesson(lines):
                 lines = [self._header(), *lines]
             self._begin_change()
             self._source = Source(uuid4().hex, file_name, OriginalLesson(lines))
@@ -183,9 +176,10 @@ class LiveScript:
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
         with self._changed:
+            lines = lessons.as_added_to(self.lines()[:after], lines)
             if after is not None and after < self._released:
                 self._begin_change()
-                self._branch = after
+                self._inserted = self._branch = after
                 self._splice(after, len(self._entries), [*map(_new_entry, lines)], after + len(lines))
             else:
                 if lines:
@@ -195,9 +189,24 @@ class LiveScript:
     def insert_earlier(self, lines: Sequence[str], after: int) -> None:
         """Go back to the first command that follows *after* lines, and execute *lines* ahead of it."""
         with self._changed:
+            lines = lessons.as_added_to(self.lines(), lines)
             self._begin_change()
             self.go_back(lessons.next_command(self.lines(), after))
             self._run_next(lines)
+
+    def restore_lesson(self, place: int) -> None:
+        """Return to the lesson's own run, at the step that follows *place* lines. Any other script stays as it is."""
+        with self._changed:
+            lesson = self._source.lesson
+            if not lesson.lines:
+                return
+            stop = lesson.stop_after(self._entries[: min(place, self._released)])
+            stops_gossip = self._gossips and not lesson.allows_gossip
+            self._begin_change(stops_gossip)
+            origins: list[int | None] = [*range(len(lesson.lines))]
+            self._show(
+                ScriptVersion(self._source, [*lesson.lines], origins, stop, False, False if stops_gossip else None)
+            )
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -225,12 +234,8 @@ class LiveScript:
     def set_gossip(self, gossips: bool) -> None:
         """Switch gossip on or off by replaying the script in a new cluster."""
         with self._changed:
-            if gossips == self._gossips:
-                return
-            self._gossips = gossips
-            entries, self._entries = self._entries_of(self._version()), []
-            self._restart(self._released)
-            self._splice(0, 0, entries, self._released)
+            if gossips != self._gossips:
+                self._show(self._version()._replace(gossips=gossips))
 
     def mark_saved(self) -> None:
         """Record that the user has downloaded the script."""
@@ -249,31 +254,42 @@ class LiveScript:
         origins = [entry["origin"] for entry in self._entries]
         return ScriptVersion(self._source, self.lines(), origins, self._released, self._is_unsaved)
 
-    def _entries_of(self, version: ScriptVersion) -> list[Json]:
+    def _entries_of(self, version: ScriptVersion) -> list[Entry]:
         """Return new entries for a version, with a header that says whether gossip is on now."""
         lines = [self._header() if lessons.comment_in(line).startswith(HEADER) else line for line in version.lines]
         return [*map(_new_entry, lines, version.origins)]
 
-    def _begin_change(self) -> None:
+    def _begin_change(self, stops_gossip: bool = False) -> None:
         """Keep the current version for `undo`. Every change of the lines starts with this."""
         if self._edition:  # there is no script before the first
-            self._undo_stack.push(self._version())
+            self._undo_stack.push(self._version()._replace(gossips=stops_gossip or None))
         self._edition += 1
-        self._is_unsaved, self._branch = True, None
+        self._is_unsaved, self._inserted, self._branch = True, None, None
 
     def _restore(self, version: ScriptVersion) -> None:
         self._edition += 1
-        self._source, self._is_unsaved, self._branch = version.source, version.is_unsaved, None
+        self._inserted = self._branch = None
+        self._show(version)
+
+    def _show(self, version: ScriptVersion) -> None:
+        """Make a version the current one, without animating it. Failures from outside are not repeated."""
+        self._source, self._is_unsaved = version.source, version.is_unsaved
+        switches_gossip = version.gossips not in (None, self._gossips)
+        self._gossips ^= switches_gossip
+        if switches_gossip or _has_events(self._entries):
+            self._restart(0)
+            self._entries = []
         self._replace_entries(self._entries_of(version), version.released)
         self._replayed = self._released
 
     def _run_next(self, lines: Sequence[str]) -> None:
+        self._inserted = self._released
         self._splice(self._released, self._released, [*map(_new_entry, lines)], self._released + len(lines))
 
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
         self._replace_entries([*map(_new_entry, lines, self._source.lesson.origins(lines))], released)
 
-    def _replace_entries(self, new: Sequence[Json], released: int) -> None:
+    def _replace_entries(self, new: Sequence[Entry], released: int) -> None:
         """Replace all entries, but keep the results of those at the start that are unchanged."""
         old = _reset(self._entries)
         shared = 0
@@ -281,7 +297,7 @@ class LiveScript:
             shared += 1
         self._splice(shared, len(old), new[shared:], released)
 
-    def _splice(self, start: int, end: int, entries: Sequence[Json], released: int) -> None:
+    def _splice(self, start: int, end: int, entries: Sequence[Entry], released: int) -> None:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
         had_gossip_steps = self._has_gossip_steps
         script = (*self._entries[:start], *entries, *self._entries[end:])
@@ -295,7 +311,7 @@ class LiveScript:
         self._publish()
         for index, entry in enumerate(self._entries):
             if entry["state"] < RUNNING:
-                entry.update(state=QUEUED if index < released else WAITING, revision=self._revision)
+                entry.update({"state": QUEUED if index < released else WAITING, "revision": self._revision})
                 entry.pop("by_gossip", None)
                 if self._is_by_gossip(index):
                     entry["by_gossip"] = True
@@ -304,18 +320,19 @@ class LiveScript:
         self._generation += 1
         self._replayed, self._failure = replayed, ""
         shared = self._entries[:replayed]
-        if self._gossips or any("events" in change for entry in shared for change in entry["changes"]):
+        if self._gossips or _has_events(shared):
             self._entries[:replayed] = _reset(shared)
-        for run in filter(None, (self._run, self._original_run)):  # it may be busy with a slow command
-            threading.Thread(target=run.close, daemon=True).start()
+        if self._run:  # it may be busy with a slow command
+            threading.Thread(target=self._run.close, daemon=True).start()
 
     def _publish(self) -> None:
         self._revision += 1
         self._changed.notify_all()
 
-    def _update(self, entry: Json, fields: Json) -> None:
+    def _update(self, entry: Entry, state: int, result: Result) -> None:
         self._publish()
-        entry.update(fields, revision=self._revision)
+        cast("Result", entry).update(result)
+        entry.update({"state": state, "revision": self._revision})
 
     def _is_replaced(self, generation: int) -> bool:
         return self._is_closed or self._generation != generation
@@ -354,7 +371,6 @@ class LiveScript:
     def _execute(self, cluster: LiveCluster, generation: int) -> None:
         """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
         relations = WriteRelations()
-        run_original = partial(self._run_original, generation)
         done = self._replay(cluster, relations, generation)
         while True:
             with self._changed:
@@ -362,9 +378,8 @@ class LiveScript:
                 if self._is_replaced(generation):
                     return
                 entry = self._entries[done] if done < self._released else None
-                lesson, executed = self._source.lesson, self._entries[:done]
                 if entry:
-                    self._update(entry, {"state": RUNNING})
+                    self._update(entry, RUNNING, {})
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
             if done and should_observe and (change := cluster.observe_round()):
@@ -372,27 +387,15 @@ class LiveScript:
             if entry:
                 changes = cluster.let_gossip() if "by_gossip" in entry else []
                 (result,) = cluster.execute(done + 1, [entry["text"]])
-                result |= lesson.check_answer(entry["origin"], executed, self._gossips, run_original)
                 self._record(generation, done, result, *map(relations.annotate, [*changes, cluster.observe()]))
                 done += 1
 
-    def _run_original(self, generation: int, lines: Sequence[str]) -> list[Json]:
-        """Execute lines in a second cluster, which is stopped with the first. Raises DaadkvsError."""
-        with Run(gossip_interval=0, trace=False) as run:
-            with self._changed:
-                if self._is_replaced(generation):
-                    raise DaadkvsError("the cluster has been replaced")
-                self._original_run = run
-            try:
-                return LiveCluster(run).execute(1, lines)
-            finally:
-                self._original_run = None
-
-    def _record(self, generation: int, index: int, result: Json, *changes: Json) -> None:
+    def _record(self, generation: int, index: int, result: Result, *changes: Change) -> None:
         with self._changed:
             if not self._is_replaced(generation):
                 entry = self._entries[index]
-                self._update(entry, {**result, "state": DONE, "changes": [*entry["changes"], *changes]})
+                entry["changes"] = [*entry["changes"], *changes]
+                self._update(entry, DONE, result)
 
     def _replay(self, cluster: LiveCluster, relations: WriteRelations, generation: int) -> int:
         """Execute the lines whose changes are known from the previous cluster, and return their number."""
@@ -403,8 +406,8 @@ class LiveScript:
         change = cluster.observe()
         with self._changed:
             for entry, result in zip(known, results, strict=True):
-                if entry != entry | result:
-                    self._update(entry, result)
+                if not result.items() <= entry.items():
+                    self._update(entry, DONE, result)
                 for known_change in entry["changes"]:
                     relations.annotate(known_change)
         if "events" in change:
@@ -412,10 +415,14 @@ class LiveScript:
         return len(known)
 
 
-def _new_entry(line: str, origin: int | None = None) -> Json:
+def _has_events(entries: Sequence[Entry]) -> bool:
+    return any("events" in change for entry in entries for change in entry["changes"])
+
+
+def _new_entry(line: str, origin: int | None = None) -> Entry:
     return {"text": line, "plain": lessons.plain(line), "origin": origin, "state": QUEUED, "changes": [], "revision": 0}
 
 
-def _reset(entries: Sequence[Json]) -> list[Json]:
+def _reset(entries: Sequence[Entry]) -> list[Entry]:
     """Return new entries for the same lines, without their results."""
     return [_new_entry(entry["text"], entry["origin"]) for entry in entries]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import MutableSequence
 from typing import NamedTuple
 
 from tools.play.original_lesson import OriginalLesson
@@ -14,7 +15,6 @@ class Source(NamedTuple):
     """Where a script came from. Its versions share this until another script is opened."""
 
     token: str
-    """Identifies one opening of a script, also among different runs of play."""
     file_name: str
     lesson: OriginalLesson
 
@@ -28,6 +28,8 @@ class ScriptVersion(NamedTuple):
     released: int
     """How many of the lines run. The others wait."""
     is_unsaved: bool
+    gossips: bool | None = None
+    """Whether gossip was on, if the change that replaced this version has also switched it. Otherwise None."""
 
 
 class UndoStack:
@@ -54,10 +56,16 @@ class UndoStack:
 
     def undo(self, current: ScriptVersion) -> ScriptVersion:
         """Exchange the current version for the one before it. Requires `can_undo`."""
-        self._undone.append(current)
-        return self._earlier.pop()
+        return _exchange(current, self._earlier, self._undone)
 
     def redo(self, current: ScriptVersion) -> ScriptVersion:
         """Exchange the current version for the one that was undone last. Requires `can_redo`."""
-        self._earlier.append(current)
-        return self._undone.pop()
+        return _exchange(current, self._undone, self._earlier)
+
+
+def _exchange(
+    current: ScriptVersion, source: MutableSequence[ScriptVersion], target: MutableSequence[ScriptVersion]
+) -> ScriptVersion:
+    restored = source.pop()
+    target.append(current._replace(gossips=None if restored.gossips is None else not restored.gossips))
+    return restored

@@ -10,14 +10,15 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from itertools import chain
 
-from tools.play.live_cluster import Json, held_versions
+from tools.play.entries import Change, Clock
+from tools.play.live_cluster import held_versions
 from vector_clock import Replica, VectorClock
 
 RECENT_WRITES = 10
 
 
 class WriteRelations:
-    """Follows the changes of a cluster (see live_cluster.py), and compares each write when it first appears."""
+    """Follows the changes of a cluster (see entries.py), and compares each write when it first appears."""
 
     def __init__(self) -> None:
         self._clocks: dict[int, VectorClock] = {}
@@ -25,7 +26,7 @@ class WriteRelations:
         self._held: dict[str, dict[int, list[int]]] = defaultdict(dict)
         """For each key, the versions that each server holds and each client remembers."""
 
-    def annotate(self, change: Json) -> Json:
+    def annotate(self, change: Change) -> Change:
         """Return the next change, with the field `relations` if it has a write that can meet another."""
         stored = held_versions(change)
         new = {(one, key) for (_, key), versions in stored.items() for one in versions if one not in self._clocks}
@@ -43,5 +44,5 @@ class WriteRelations:
         return change | {"relations": relations} if relations else change
 
 
-def _parse_clock(counters: dict[str, int]) -> VectorClock:
+def _parse_clock(counters: Clock) -> VectorClock:
     return VectorClock({Replica(*map(int, replica.split("."))): counter for replica, counter in counters.items()})

@@ -95,4 +95,4 @@ def test_comments_need_not_be_utf8(tmp_path: Path) -> None:
     (script := tmp_path / "script.txt").write_bytes(b"# m\xfcde\n\xc2\xa0# \xff\n")
     (tmp_path / "t").mkdir()
     with played(tmp_path / "t", str(script)) as play:
-        assert [entry["type"] for entry in play.until_done()] == ["skipped"] * 3
+        assert [entry["type"] for entry in play.until_done()] == ["skipped"] * 2

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import random
+import signal
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -9,7 +12,7 @@ from typing import Any
 import pytest
 from support.playing import PlayProcess, played
 
-from scripts.dev.driver import run, wait_until
+from scripts.dev.driver import processes, run, wait_until
 from tools.play.goals import GOALS, find_missing_part
 from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
 from tools.play.live_script import LiveScript
@@ -57,7 +60,9 @@ def test_solution_is_accepted(name: str) -> None:
     assert all(find_missing_part(exercise, entries[:count]) for count in range(len(entries) // 2 + 1))
 
 
-def test_lesson_keeps_its_line_numbers(play: PlayProcess) -> None:
+def test_file_and_lesson_keep_their_line_numbers(play: PlayProcess) -> None:
+    open_file(play, ["joinServer 0"], 0)
+    assert play.lines() == ["joinServer 0"]
     play.post("lesson", name="2-sessions")
     assert [entry["text"] for entry in play.post("news", seen=0)["entries"].values()] == catalogue()["2-sessions"].lines
 
@@ -93,57 +98,111 @@ def test_slow_links_lesson_goes_around_and_prints_like_the_master() -> None:
     assert printed(entries) == run("\n".join(lines), "--gossip-interval", "0").stdout.decode()
 
 
-def answers(play: PlayProcess) -> list[tuple[list[str] | None, bool | None]]:
-    """Return how each answer that has been reached is qualified."""
-    entries = [entry for entry in play.until_done() if entry["text"].startswith("# Answer")]
-    return [(entry.get("altered_by"), entry.get("same_output")) for entry in entries]
+def deviations(play: PlayProcess) -> dict[str, str]:
+    """Return the first line that each cause of a difference from the lesson affects."""
+    entries = play.until_done()
+    return {cause: entries[index]["text"] for cause, index in play.post("news", seen=0)["deviations"].items()}
+
+
+def open_file(play: PlayProcess, lines: list[str], steps: int) -> None:
+    play.request("POST", "/open?mine.txt", "\n".join(lines).encode(), Daadkvs_Secret=play.secret)
+    for _ in range(steps):
+        play.post("go-on")
+
+
+def run_of(play: PlayProcess) -> list[object]:
+    """Return the script, and the output and the clocks of what has run."""
+    entries = play.until_done()
+    changes = [change for entry in entries for change in entry["changes"]]
+    clocks = [dict(item for one in changes for item in one.get(name, {}).items()) for name in ("clocks", "node_clocks")]
+    return [play.lines(), len(entries), printed(entries), clocks]
 
 
 @pytest.mark.long
-def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
-    play.post("lesson", name="2-sessions")
-    play.post("go-on")
-    play.do("printStore 1", "killServer 7")
-    play.post("go-on")
-    assert answers(play) == [(None, None)]
-    play.do("createConnection 0 1", "stabilize")
-    play.post("go-on")
-    play.post("go-on")
-    assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
-
-    saved = play.lines()
-    play.post("new")
-    play.request("POST", "/open", "\n".join(saved).encode(), Daadkvs_Secret=play.secret)
+@pytest.mark.parametrize("seed", range(3))
+def test_run_without_a_warning_is_the_lessons_own(seed: int, play: PlayProcess) -> None:
+    """The oracle is a run of the same steps in which the user does nothing."""
+    rng = random.Random(seed)
+    name = ("3-concurrent-writes", "4-revival", "1-partition")[seed]
+    play.post("lesson", name=name)
+    own_runs = []
     for _ in range(4):
         play.post("go-on")
-    assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
+        own_runs.append(run_of(play))
+    play.post("lesson", name=name)
+    for own in own_runs:
+        play.post("go-on")
+        play.do(*rng.sample(["printStore 0", "killServer 77", "# Answer: no", "# why?", "", LET_GOSSIP], 3))
+        assert deviations(play) == {}
+        command = rng.choice(["put 10 colour pink", "get 10 colour", "joinServer 9", "breakConnection 0 1"])
+        play.do(command, "printStore 0")
+        assert deviations(play) == {"commands": command}
+        changed = run_of(play)
+        play.post("restore-lesson", place=len(play.lines()))
+        assert (run_of(play), deviations(play)) == (own, {})
+        play.post("undo")
+        assert (run_of(play), deviations(play)) == (changed, {"commands": command})
+        play.post("redo")
 
 
 @pytest.mark.long
-def test_answers_after_a_lost_disk_are_qualified(play: PlayProcess) -> None:
-    play.post("lesson", name="6-lost-disk")
-    for _ in range(3):
+def test_saved_lesson_keeps_its_differences(play: PlayProcess) -> None:
+    lines = catalogue()["1-partition"].lines
+    at = lines.index("put 10 menu soup")
+    for new, first in ((["put 10 menu fish", lines[at]], "put 10 menu fish"), ([], "stabilize")):
+        open_file(play, [*lines[:at], *new, *lines[at + 1 :]], 1)
+        assert deviations(play) == {"commands": first}
+    open_file(play, [line.replace("put 10", "PUT  010") for line in lines], 1)
+    assert deviations(play) == {}
+
+
+@pytest.mark.long
+def test_failure_differs_until_the_lesson_is_restored(tmp_path: Path) -> None:
+    with played(tmp_path, "1-partition") as play:
+        play.until_done()
+        os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
         play.post("go-on")
-    assert answers(play) == [(["disk"], None)]
+        assert [*deviations(play)] == ["failure"]
+        play.post("restore-lesson", place=len(play.lines()))
+        assert (deviations(play), printed(play.until_done())) == ({}, "menu:soup\n")
+
+
+@pytest.mark.long
+def test_lost_disk_differs_from_its_line_on(play: PlayProcess) -> None:
+    open_file(play, catalogue()["6-lost-disk"].lines, 3)
+    assert deviations(play) == {"disk": "# now, in another terminal: rm -r DIR/server-1"}
 
 
 @pytest.mark.long
 def test_edited_lesson_of_the_users_own(play: PlayProcess) -> None:
     text = "joinServer 0\njoinClient 1 0\n# Put?\nput 1 k v\n# Answer: yes\n# Get?\nget 1 k\n# Answer: v\n"
-    play.post("write", text=text)
-    assert answers(play) == [(None, None)] * 2
-    play.post("write", text=text.replace("k v", "k w"))
-    assert answers(play) == [(["commands"], None), (["commands"], False)]
+    for old, new, expected in (("", "", {}), ("Put?", "Write?", {}), ("k v", "k w", {"commands": "put 1 k w"})):
+        play.post("write", text=text.replace(old, new))
+        assert deviations(play) == expected
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("name", "causes"), [("first-steps", ["gossip"]), ("9-outcomes", None)])
-def test_gossip_qualifies_answers_that_assume_none(name: str, causes: list[str] | None, play: PlayProcess) -> None:
+@pytest.mark.parametrize(("name", "differs"), [("first-steps", True), ("9-outcomes", False)])
+def test_gossip_differs_unless_the_lesson_allows_it(name: str, differs: bool, play: PlayProcess) -> None:
     play.post("gossip", on=True)
     play.post("lesson", name=name)
-    play.post("go-on")
-    play.post("go-on")
-    assert answers(play)[0][0] == causes
+    for path, is_restored in (("go-on", False), ("restore-lesson", True), ("undo", False), ("redo", True)):
+        play.post(path, place=len(play.lines()))
+        assert [*deviations(play)] == (["gossip"] if differs and not is_restored else [])
+        assert play.post("news", seen=0)["gossip"] == (not differs or not is_restored)
+
+
+@pytest.mark.long
+def test_typed_comments_change_no_lesson(play: PlayProcess) -> None:
+    play.do("# mine", "", "# Answer: x", *catalogue()["4-revival"].exercises[0].comments[:1])
+    update = play.post("news", seen=0)
+    assert (update["lesson"], update["exercise"]) == (False, None)
+    open_file(play, catalogue()["first-steps"].lines, 3)
+    place = len(play.until_done())
+    play.do("printStore 1", "", "# my note", "#")
+    assert play.lines()[place : place + 4] == ["printStore 1", "#> my note", "#> ", "stabilize"]
+    open_file(play, play.lines(), 4)
+    assert hops(play.until_done()[place + 3]) == [(0, 1, True)]
 
 
 def test_cart_ends_with_at_most_two_pages_of_text_alone() -> None:

@@ -7,9 +7,9 @@ import signal
 
 import pytest
 from support.errors import not_running
-from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
+from support.playing import INITIAL_LINES, PlayProcess
 
-from scripts.dev.driver import processes, run, wait_until
+from scripts.dev.driver import processes, run
 from tools.play.undo_stack import MAX_UNDO
 from tools.play.write_relations import RECENT_WRITES
 
@@ -35,7 +35,7 @@ def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     assert get["answer"] == "blue"
     assert get["changes"] == [{"seen": {"10": {"k": {"version": len(kept), "clock": {"0.0": 1, "0.2": 1}}}}}]
     update = play.post("news", seen=0)
-    assert (update["age"], update["kept"]) == (2, len(kept))
+    assert (update["generation"], update["replayed"]) == (2, len(kept))
 
 
 @pytest.mark.long
@@ -44,7 +44,7 @@ def test_script_is_cut_during_a_replay(play: PlayProcess) -> None:
     play.do("put 10 k red", "put 10 k blue")
     play.post("gossip", on=True)
     play.post("go-back", lines=INITIAL_LINES)
-    assert len(play.until_done()) == play.post("news", seen=0)["kept"] == INITIAL_LINES
+    assert len(play.until_done()) == play.post("news", seen=0)["replayed"] == INITIAL_LINES
 
 
 @pytest.mark.long
@@ -67,19 +67,6 @@ def test_replay_forgets_external_kill(play: PlayProcess) -> None:
 
 
 @pytest.mark.long
-def test_slow_original_of_a_lesson_is_aborted(play: PlayProcess) -> None:
-    """The original runs to check an answer. Here it is slow, and the user's version is not."""
-    shape, put = SLOW_PUT
-    play.post("write", text=f"joinServer 0\njoinClient 10 0\n{shape}\n# Slow?\n{put}\n# Answer: yes.\n", place=0)
-    play.do("shapeConnection 10 0 0ms")
-    play.post("go-on")
-    play.until_running("# Answer: yes.")
-    play.post("go-back", lines=2)
-    play.post("do", lines=["get 10 k"])
-    wait_until(lambda: "answer" in play.post("news", seen=0)["entries"]["2"], "the get, before that put has ended", 60)
-
-
-@pytest.mark.long
 def test_undo_and_redo_reach_every_change(play: PlayProcess) -> None:
     def version() -> tuple[object, ...]:
         done = [(entry["text"], entry["origin"], entry.get("answer")) for entry in play.until_done()]
@@ -90,7 +77,7 @@ def test_undo_and_redo_reach_every_change(play: PlayProcess) -> None:
     play.request("POST", "/open?mine.txt", b"joinServer 0\njoinClient 10 0\n", Daadkvs_Secret=play.secret)
     for path, fields in (
         ("do", {"lines": ["put 10 k a", "put 10 k b"]}),
-        ("do", {"lines": ["get 10 k"], "after": 4}),
+        ("do", {"lines": ["get 10 k"], "after": 3}),
         ("write", {"text": "joinServer 1\n"}),
         ("exercise", {"name": "4-revival", "number": 0}),
         ("solution", {}),

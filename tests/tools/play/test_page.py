@@ -40,7 +40,7 @@ def follow_hints(page: Any) -> None:
     page.click("#inspector button:text('Get')")
     shown(page, 20)
     assert texts(page, '[data-id="10"] .answer') == ["ERR_DEP"]
-    assert texts(page, ".why summary") == ["Client 10 wrote pink, which had not reached server 2."]
+    assert texts(page, ".why summary") == ["Client 10 wrote pink, which server 2 did not have."]
     page.click(".why summary")
     expect(page, ".why p", "colour = pink in line 17")
 

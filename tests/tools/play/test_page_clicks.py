@@ -113,10 +113,24 @@ def test_controls_act_once(page: Any, play: PlayProcess) -> None:
     assert page.inner_text("#go-on") == "Run"
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_double_click_selects_a_word(page: Any) -> None:
-    page.fill("#command", "word")
-    page.dblclick("#command", position={"x": 20, "y": 15})
-    assert page.evaluate("[command.selectionStart, command.selectionEnd]") == [0, 4]
+    page.mouse.click(*centre(page, 10))
+    for field in map(page.locator, ("#command", "[name=key]", "[name=value]")):
+        field.fill("word two")
+        field.dblclick(position={"x": 20, "y": 15})
+        assert field.evaluate("node => node.value.slice(node.selectionStart, node.selectionEnd).trim()") == "word"
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_quick_clicks_on_undo_and_redo_all_count(page: Any, play: PlayProcess) -> None:
+    for number in range(7):
+        play.post("do", lines=[f"joinServer {20 + number}"])
+    shown(page, INITIAL_LINES + 7)
+    for control, clicks, left in (("#undo", 6, 1), ("#redo", 3, 4)):
+        time_presses(page, 1000, *[100] * (clicks - 1))
+        page.click(control, click_count=clicks)
+        shown(page, INITIAL_LINES + left)
 
 
 def test_double_tap_acts_once(chromium: Any, play: PlayProcess) -> None:

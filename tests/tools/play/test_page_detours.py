@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
-from support.play_page import BRANCH_UNDO, enter, expect, open_lesson, paste, press, shown, texts
+import pytest
+from support.play_page import BRANCH_UNDO, enter, expect, open_lesson, paste, press, run_step, shown, texts
 from support.playing import PlayProcess
 
 PAGE = "#context, #sentence, #go-on"
@@ -18,6 +18,7 @@ def test_commands_turn_no_page(page: Any, play: PlayProcess) -> None:
         play.post("do", lines=[f"get 10 key{number}"])
         shown(page, len(play.until_done()))
         assert texts(page, PAGE) == before
+        assert page.is_visible("#deviation")
         assert f"key{number}:ERR_KEY" in page.inner_text("#facts")
         assert texts(page, "#keys [aria-checked=true]") == [f"key{number}"]
         if before[-1] == "Next lesson":
@@ -52,20 +53,51 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         enter(page, "printStore 0")
         expect(page, "#facts", "printStore 0 → menu:soup")
         position = lines.index(following, lines.index(selected))
-        lines[position:position] = [*pasted, "printStore 0"]
+        lines[position:position] = [*(line.replace("# ", "#> ") for line in pasted), "printStore 0"]
         assert (play.lines(), len(play.until_done())) == (lines, position + len(pasted) + 1)
         assert page.is_hidden(BRANCH_UNDO)
         page.click("#sentence")
-        rest = [[text.removesuffix(" both") for text in one] for one in go_to_the_end()]
+        rest = go_to_the_end()
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]
 
 
-def test_notice_while_the_original_runs(page: Any, play: PlayProcess) -> None:
-    """The original's put takes two minutes. The user's own doesn't, since the user has restored the link."""
-    setup = "joinServer 0\njoinClient 10 0\nshapeConnection 10 0 60s\n"
-    play.post("write", text=f"{setup}# How long?\nput 10 k slow\n# Answer: two minutes.\n", place=0)
-    play.do("shapeConnection 10 0 0ms")
-    play.post("go-on")
-    play.until_running("# Answer: two minutes.")
-    page.locator("#notice", has_text=re.compile("Answer|original")).wait_for()
-    assert page.inner_text("#notice") == "Comparing this run with the original lesson…"
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_every_later_page_warns_until_the_lesson_is_restored(page: Any, play: PlayProcess) -> None:
+    def check(warns: bool) -> None:
+        page.locator("#deviation").wait_for(state="visible" if warns else "hidden")
+        shown(page, len(play.until_done()))
+        assert texts(page, PAGE) == last_page
+        assert ("salad" in page.inner_text("#stage")) != warns
+
+    open_lesson(page, play, "1-partition")
+    for _ in range(4):
+        run_step(page)
+    enter(page, "printStore 0", "# my note")
+    expect(page, "#lines", "my note")
+    assert page.is_hidden("#deviation")
+    enter(page, "put 10 menu fish")
+    expect(page, "#deviation", "This page describes the lesson without your changes.")
+    page.click("#sentence")
+    shown(page, len(play.until_done()))
+    while (label := page.inner_text("#go-on")) != "Next lesson":
+        press(page, "PageDown", "Next" if label == "Run" else "Run|Next")
+        assert page.is_visible("#deviation") and "my note" not in page.inner_text("#narration")
+    last_page = texts(page, PAGE)
+    for control, warns in (("#deviation button", False), ("#undo", True)):
+        page.click(control)
+        check(warns)
+    page.click("#lines button:has-text('put 12 menu pizza')")
+    page.locator("#deviation").wait_for(state="hidden")
+
+
+def test_lesson_is_restored_at_the_earlier_step_on_the_screen(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    shown(page, len(play.do("put 10 menu fish")))
+    for _ in range(3):
+        run_step(page)
+    page.click("#lines button:has-text('breakConnection 2 1')")
+    expect(page, "#topic", "step 2")
+    page.click("#deviation button")
+    page.locator("#deviation").wait_for(state="hidden")
+    expect(page, "#sentence", "Answer: updates cross")
+    assert "put 10 menu fish" not in play.lines()

@@ -116,6 +116,17 @@ def test_change_returns_to_the_present(page: Any, play: PlayProcess, change: str
     expect(page, "#lines .answer", "k:four")
 
 
+def test_save_waits_for_the_command_before_it(page: Any) -> None:
+    held: list[Any] = []
+    page.route("**/do", lambda route: held.append(route))
+    with page.expect_request("**/do"):
+        enter(page, "put 10 k last")
+    with page.expect_download() as download:
+        page.click("#save")
+        held[0].continue_()
+    assert download.value.path().read_text().endswith("put 10 k last\n")
+
+
 def test_editor_keeps_its_changes(page: Any, play: PlayProcess) -> None:
     page.click("#edit")
     page.keyboard.type("# mine\n")

@@ -98,7 +98,7 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
     expect(page, "#lines [aria-current]", "stabilize")
     press(page, "Space", "Next")  # the clicked button has the focus
     expect(page, "#facts", "password:mellon")
-    assert page.inner_text("#sentence").startswith("Your commands changed this result. Without your commands: ERR_DEP")
+    expect(page, "#deviation", "without your changes")
     press(page, "PageUp", "Run")
     assert texts(page, ".server .value") == ["mellon"] * 2
     press(page, "PageUp", "Next")

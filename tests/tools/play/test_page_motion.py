@@ -6,7 +6,7 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
-from support.play_page import centre, enter, expect, middle, run_step, shown, texts, visited
+from support.play_page import centre, enter, expect, middle, pause_at_a_message, run_step, shown, texts, visited
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 from scripts.dev.driver import wait_until
@@ -59,13 +59,13 @@ def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
 
 
 def test_single_step(page: Any, play: PlayProcess) -> None:
-    page.click("#pause")
-    play.do("put 10 k red", "stabilize")
-    for holders in range(3):
+    shown(page, len(play.do("put 10 k red", "stabilize")))
+    page.click("#lines :text('joinClient 11')")
+    for holders in range(1, 4):
+        page.click("#step")
         expect(page, "#notice", "Paused")
         shown(page)
         assert texts(page, ".server .value") == ["red"] * holders
-        page.click("#step")
     page.click("#pause")
     shown(page, 10)
     assert texts(page, ".server .value") == ["red"] * 5
@@ -194,7 +194,7 @@ def test_delay_of_gossip_is_not_replayed(tmp_path: Path, chromium: Any) -> None:
             page.clock.install(time=0)
             page.reload()
             shown(page, 4)
-            page.click("#pause")
+            pause_at_a_message(page)
             play.do("put 5 k a")
             expect(page, "#notice", "Paused")
             page.click("#step")

@@ -6,7 +6,18 @@ import random
 from typing import Any
 
 import pytest
-from support.play_page import centre, drag, enter, expect, open_lesson, press, run_step, shown, texts
+from support.play_page import (
+    centre,
+    drag,
+    enter,
+    expect,
+    open_lesson,
+    pause_at_a_message,
+    press,
+    run_step,
+    shown,
+    texts,
+)
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
 from scripts.dev.driver import wait_until
@@ -20,10 +31,10 @@ def added_lines(page: Any, play: PlayProcess) -> list[str]:
 
 
 def test_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
-    page.click("#pause")
     for server in (1, 2):
+        page.click("#pause:text('Pause')")
         drag(page, centre(page, 10), centre(page, server))
-        shown(page)
+        shown(page, INITIAL_LINES + 2 * server)
     page.mouse.click(*centre(page, 0))
     page.click("#inspector :text('Kill')")
     page.click("#add-client")
@@ -152,7 +163,7 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
 
 
 @pytest.mark.parametrize("control", ["Resume", "Back to now", "Escape"])
-def test_only_resume_ends_the_pause(page: Any, play: PlayProcess, control: str) -> None:
+def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess, control: str) -> None:
     open_lesson(page, play, "2-sessions")
     for _ in range(2):
         run_step(page)
@@ -164,10 +175,34 @@ def test_only_resume_ends_the_pause(page: Any, play: PlayProcess, control: str) 
     else:
         page.click(f"button:text-is('{control}')")
     shown(page, len(play.until_done()))
-    assert page.inner_text("#pause") == ("Pause" if control == "Resume" else "Play")
+    assert page.inner_text("#pause") == "Pause"
     if control == "Resume":
         run_step(page)
         expect(page, "#sentence", "Answer: swordfish")
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) -> None:
+    """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo."""
+    shown(page, len(play.do(*(f"put 10 k {line}" for line in range(9, 13)))))
+    for controls, line in (([9, "#step"], 10), ([9, "#step", 11], 11), ([9, "#step", 12], 12), (["#pause"], 12)):
+        for control in controls:
+            page.click(control if isinstance(control, str) else f"#lines :text('k {control}')")
+            shown(page)
+        enter(page, "get 10 k")
+        expect(page, "#lines .answer", f"k:{line}")
+        assert (play.lines()[line:], page.inner_text("#pause")) == (["get 10 k"], "Pause")
+        page.click("#undo")
+        page.locator("#lines .answer").wait_for(state="detached")
+        shown(page, 12)
+    page.click("#lines :text('k 9')")
+    page.click("#step")
+    shown(page)
+    pause_at_a_message(page)
+    page.click("#pause")
+    expect(page, "#notice", "Paused at line 11")
+    enter(page, "get 10 k")
+    expect(page, "#lines .answer", "k:11")
 
 
 def test_closed_inspector_lets_escape_pass(page: Any) -> None:

@@ -50,6 +50,13 @@ def test_choices_and_typed_text(page: Any, play: PlayProcess) -> None:
         assert_reload_changes_nothing(page)
 
 
+def test_view_is_saved_when_the_tab_is_hidden(page: Any) -> None:
+    """A browser may then discard the tab without `pagehide`."""
+    page.fill("#command", "my draft")
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange', {bubbles: true}))")
+    assert "my draft" in page.evaluate("sessionStorage.view")
+
+
 def test_view_of_another_script_is_not_restored(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "first-steps")
     press(page, "PageDown", "Run")

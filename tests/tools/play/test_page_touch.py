@@ -6,7 +6,19 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from support.play_page import PHONE, centre, expect, middle, open_lesson, shown, visited
+from support.pages import resize
+from support.play_page import (
+    PHONE,
+    centre,
+    enter,
+    expect,
+    middle,
+    open_lesson,
+    paste,
+    pause_at_a_message,
+    shown,
+    visited,
+)
 from support.playing import INITIAL_LINES, PlayProcess
 
 WATCH_CLICKS = "window.clicks = []; addEventListener('click', ({target}) => clicks.push(target.textContent), true)"
@@ -29,6 +41,12 @@ class Finger:
 
     def tap(self, point: tuple[float, float]) -> None:
         self.send("touchStart", point)
+        self.send("touchEnd")
+
+    def swipe(self, start: tuple[float, float], right: float, down: float) -> None:
+        self.send("touchStart", start)
+        for step in range(1, 11):
+            self.send("touchMove", (start[0] + right * step / 10, start[1] + down * step / 10))
         self.send("touchEnd")
 
     def assert_no_click(self) -> None:
@@ -66,6 +84,50 @@ def test_taps_and_a_drag(phone: Any, play: PlayProcess) -> None:
     assert play.lines()[INITIAL_LINES:] == ["breakConnection 0 1", "createConnection 10 2", "breakConnection 10 0"]
 
 
+def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess) -> None:
+    finger = Finger(phone)
+    (x1, y1), (x2, y2) = centre(phone, 0), centre(phone, 2)
+    y = (y1 + y2) / 2
+    finger.swipe((20, y), PHONE["width"] - 40, 5)
+    expect(phone, "#lines", "breakConnection")
+    phone.tap("#undo")
+    shown(phone, INITIAL_LINES)
+    finger.swipe(((x1 + x2) / 2, y + 60), 10, -150)
+    phone.wait_for_function("scrollY > 0")
+    enter(phone, "# the end")
+    expect(phone, "#lines", "the end")
+    assert play.lines()[INITIAL_LINES:] == ["# the end"]
+
+
+IS_IN_VIEW = """node => {
+    const {x, y, width, height} = node.getClientRects()[0];
+    return node.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+}"""
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
+    def check(text: str) -> None:
+        expect(page, "#type", text)
+        assert page.locator("#type").get_by_text(text).evaluate(IS_IN_VIEW)
+
+    resize(page, PHONE)
+    shown(page, len(play.do("put 10 k one", "killServer 3")))
+    page.mouse.click(*centre(page, 11))
+    page.click("#inspector :text('Put')")
+    check("not running")
+    for lines, text in (("get 10 k", "k:one"), ("printStore 1", "(empty)"), ("killServer 7\nget 10 k", "server 7 is")):
+        page.fill("#command", "")
+        paste(page, "#command", f"# next\n{lines}")
+        shown(page, len(play.until_done()))
+        check(text)
+    enter(page, "stabilize")
+    page.locator("#result").wait_for(state="hidden")
+    page.click("#lines :text('k one')")
+    enter(page, "stabilize")
+    check("were removed")
+
+
 @pytest.mark.parametrize("lesson", [None, "2-sessions"])
 @pytest.mark.parametrize("screen", ["phone", "narrow", "wide"])
 def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, screen: str, lesson: str | None) -> None:
@@ -89,11 +151,7 @@ def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, sc
 
 def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:
     finger = Finger(phone)
-    phone.evaluate("""new MutationObserver((_, observer) => {
-        if (!stage.querySelector(".message")) return;
-        observer.disconnect();
-        pause.onclick();
-    }).observe(stage, {childList: true, subtree: true})""")
+    pause_at_a_message(phone)
     play.do("put 10 tea green")
     expect(phone, "#notice", "Paused")
     finger.tap(middle(phone, ".message rect"))

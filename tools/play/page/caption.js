@@ -1,8 +1,8 @@
 // The large text above the picture: a lesson's question or answer, an exercise, or a hint.
 //
-// Its content is {topic, context, sentence, facts, label}, the `result` of the user's latest command after a lesson's
-// step, and what the buttons do: `forward` and `back` move through a lesson, and any other use of the main button is an
-// `action`.
+// Its content is {topic, warning, context, sentence, facts, label}, the `result` of the user's latest command after a
+// lesson's step, and what the buttons do: `forward` and `back` move through a lesson, and any other use of the main
+// button is an `action`.
 
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, update } from "./elements.js";
@@ -35,8 +35,10 @@ export class Caption {
   }
 
   render(view) {
-    const { topic, context, sentence, facts = [], result, label, action, forward, back, step } = this.content(view);
+    const content = this.content(view);
+    const { topic, warning, context, sentence, facts = [], result, label, action, forward, back, step } = content;
     update(byId("topic"), topic);
+    update(byId("deviation"), warning);
     update(byId("context"), context);
     update(byId("sentence"), topic ? withCode(sentence) : sentence); // a hint may quote the user's values
     update(byId("facts"), abridged(facts, MAX_FACTS), result);
@@ -53,7 +55,8 @@ export class Caption {
 
   exercise({ status, timeline, playback }) {
     if (playback.isAtEnd || !this.progress) this.progress = status.exercise; // not before the picture shows it
-    const { task, solved, missing } = this.progress;
+    const { task, missing } = this.progress;
+    const solved = missing === null;
     const isSolution = timeline.entries.some(({ plain }) => plain === "# A solution:");
     const verdict = solved
       ? `✓ Solved${isSolution ? " by the sample solution" : ""}`

@@ -61,9 +61,9 @@ export class Dialogs {
   }
 
   /** Sends a request that replaces the script, asking first if that would lose work. */
-  replaceScript(path, body) {
+  async replaceScript(path, body) {
     const replace = () => this.submit(path, body);
-    if (!this.script.isUnsaved()) return replace();
+    if (!(await this.script.isUnsaved())) return replace();
     this.show("Save your script first?", element("p", {}, "It has changes that you have not saved."), [
       button("Discard", replace),
       button("Save", () => this.script.save().then(replace), { class: "main" }),

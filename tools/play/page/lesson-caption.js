@@ -1,13 +1,10 @@
 // Words the caption of a lesson. Each step is shown twice: as a question before its commands run, and with its answer
 // afterwards. A question or an answer of several paragraphs is shown one paragraph at a time.
 
+import { deviationWarning } from "./deviation.js";
 import { button, element, seconds, shorten } from "./elements.js";
-import { ANSWER } from "./lesson-steps.js";
 import { labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
-
-// What may make a run differ from the lesson, as in ../original_lesson.py.
-const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure", disk: "the intact disk" };
 
 const paragraphsOf = (text) => text.trim().split(/\s*\n\s*/);
 
@@ -29,23 +26,8 @@ function hopFacts({ timeline, playback, format }, { firstCommand, puller }) {
   });
 }
 
-/** Returns an answer, and says so if the cluster on the screen did something else. */
-function qualifiedAnswer(answer, { altered_by: causes, same_output: isSame }) {
-  if (!causes || isSame) return answer;
-  const names = causes.map((cause) => CAUSES[cause]).join(" or ");
-  const verb = isSame === null ? "may have changed" : "changed";
-  const subject = names[0].toUpperCase() + names.slice(1);
-  return `${subject} ${verb} this result. Without ${names}: ${answer.slice(ANSWER.length).trimStart()}`;
-}
-
-function caveat({ status, timeline }) {
-  const isAdded = ({ origin, type, f }) => origin === null && type === "ok" && f !== "printStore";
-  if (timeline.entries.some(isAdded)) return " · the text ignores your commands";
-  return status.gossip ? " · gossip may change the output" : "";
-}
-
 /** Returns the caption (see caption.js) for the view's step, or null if there is none. `place` is a LessonPlace, and
- *  `actions` has the functions nextLesson, redraw and showLessons. */
+ *  `actions` has the functions nextLesson, redraw, restoreLesson and showLessons. */
 export function lessonCaption(view, place, actions) {
   const { status, playback, step } = view;
   if (!step) return null;
@@ -64,7 +46,8 @@ export function lessonCaption(view, place, actions) {
   const page = isAsking ? Math.min(place.read.pages[index] ?? 0, lastPage) : lastPage;
   const content = {
     step,
-    topic: index <= total ? title + caveat(view) : title,
+    topic: title,
+    warning: deviationWarning(view, actions.restoreLesson),
     sentence: paragraphs[page] || (index > total ? "The lesson is over. Keep experimenting, or try an exercise." : ""),
     facts: [
       ...hopFacts(view, step),
@@ -88,7 +71,7 @@ export function lessonCaption(view, place, actions) {
   } else if (isAnswered) {
     Object.assign(content, {
       context: paragraphs[page],
-      sentence: qualifiedAnswer(answers[0], place.entries[step.answerLine]),
+      sentence: answers[0],
     });
   }
 

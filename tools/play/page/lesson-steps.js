@@ -1,8 +1,8 @@
 // Reads the script of a lesson into steps.
 
-import { commentText, isComment, isHeader } from "./script.js";
+import { commentText, isComment, isHeader, isNote } from "./script.js";
 
-export const ANSWER = "Answer:";
+const ANSWER = "Answer:";
 const DIRECTION = "# Play: "; // see ../lessons.py
 
 export const [TIMESTAMPS, WRITE_CLOCKS] = ["only timestamps", "the clocks of writes"]; // details, besides "clocks"
@@ -10,7 +10,7 @@ const SHOW = new RegExp(
   `: show (key (?<key>\\S+)|the version vector of server (?<puller>\\d+)|(?<detail>clocks|${TIMESTAMPS}|${WRITE_CLOCKS}))$`,
 );
 
-export const startsAnswer = (plain) => plain.startsWith(`# ${ANSWER}`);
+const startsAnswer = (plain) => plain.startsWith(`# ${ANSWER}`);
 
 const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\n"}`.trimStart();
 
@@ -18,18 +18,6 @@ const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\
 function parseDirection(text) {
   const { groups = {} } = text.match(SHOW) ?? {};
   return Object.fromEntries(Object.entries(groups).filter(([, value]) => value));
-}
-
-/** Returns whether a comment came with the user's commands, before or among the step's own, and so begins no step. */
-function interrupts(step, entries, line) {
-  if (!step || step.answer) return false;
-  const next = entries.slice(line).find(({ origin, plain }) => origin !== null && plain);
-  if (!next || isComment(next.plain)) return false;
-  if (step.firstOriginalCommand === undefined) return true;
-  // It must split two commands that were adjacent in the lesson. After an empty line, it is an author's new step.
-  const previous = entries.findIndex(({ origin }) => origin === next.origin - 1);
-  const isInStep = step.firstOriginalCommand <= previous && previous <= step.lastCommand;
-  return isInStep && entries.slice(previous, line).every(({ plain }) => plain);
 }
 
 /** Returns whether a step has begun by a line. The user's commands begin none, unless they have an answer. */
@@ -56,6 +44,7 @@ export function parseSteps(entries, title) {
   let directions = {};
   let inAnswer = false;
   for (const [line, { plain: text, origin }] of entries.entries()) {
+    if (isNote(text)) continue;
     const step = steps.at(-1);
     inAnswer = isComment(text) && Boolean(step) && (inAnswer || startsAnswer(text));
     if (!text || isHeader(text) || text === `# ${title}`) continue;
@@ -63,10 +52,8 @@ export function parseSteps(entries, title) {
     else if (inAnswer) {
       step.answerLine ??= line;
       step.answer = withLine(step.answer, text);
-    } else if (isComment(text)) {
-      if (interrupts(step, entries, line)) step.question = withLine(step.question, text);
-      else question = withLine(question, text);
-    } else {
+    } else if (isComment(text)) question = withLine(question, text);
+    else {
       if (!step || question || step.answer) {
         steps.push({ question, answer: "", firstCommand: line, detail: step?.detail });
       }

@@ -11,24 +11,25 @@ import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
-import { startsAnswer, TIMESTAMPS, WRITE_CLOCKS } from "./lesson-steps.js";
+import { TIMESTAMPS, WRITE_CLOCKS } from "./lesson-steps.js";
 import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 import { bindPresenterKeys } from "./presenter-keys.js";
 import { QUERIES, Queries } from "./queries.js";
 import { RefusedError, subscribe, updateFetcher } from "./requests.js";
+import { bindResultBar, renderResult } from "./result-bar.js";
 import { isComment, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
-import { QUEUED, RUNNING, START, Timeline, WAITING } from "./timeline.js";
+import { QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
 import { forgetScriptChoices, restoreViewState, saveViewState, viewState } from "./view-state.js";
 import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
 const FLASH_MS = 15_000;
 
-let status = {}; // the latest update from the server
+let status = {}; // the latest `Update` from the server (see ../entries.py)
 let flash = null; // a temporary notice
 let isCommandSlow = false;
 let isReplaySlow = false; // whether a new cluster is held up by slow links
@@ -56,7 +57,7 @@ const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
   place: () => caption.place.linesPassed,
-  isUnsaved: () => status.unsaved,
+  isUnsaved: () => sender.settled().then(() => status.unsaved),
   lesson: () => status.name,
   replace: sender.replace.bind(sender),
   save,
@@ -71,6 +72,7 @@ const caption = new Caption({
   goBack: (lines) => send("go-back", { lines }),
   nextLesson: () => dialogs.nextLesson(),
   redraw: scheduleRender,
+  restoreLesson,
   selectKey,
   showFirstLesson: () => dialogs.replaceScript("lesson", { name: dialogs.lessons[0][0] }),
   showLessons: () => dialogs.showLessons(),
@@ -82,8 +84,17 @@ const caption = new Caption({
 /** Executes the user's commands. At an earlier line of a lesson, the user returns to the step on the screen. */
 function run(commands) {
   flash = null;
-  const step = playback.rewound !== null && currentView().step;
+  const step = playback.earlierLine !== null && currentView().step;
   return sender.run(commands, step && (() => caption.place.returnTo(step)));
+}
+
+/** Replaces the user's run with the lesson's own, at the step on the screen. */
+async function restoreLesson() {
+  const { earlierLine } = playback;
+  const { step } = currentView();
+  const isRestored = await send("restore-lesson", { place: earlierLine === null ? status.count : earlierLine + 1 });
+  if (isRestored && earlierLine !== null) caption.place.returnTo(step);
+  byId("narration").focus({ preventScroll: true }); // the button is gone
 }
 
 /** Runs the next step of a lesson. Until the server has answered, the button still says Run, and must not run another. */
@@ -109,7 +120,7 @@ function showMessage() {
 
 /** Escape returns to the present, unless it is meant for a dialog. */
 function onKey({ key }) {
-  if (key === "Escape" && !byId("dialog").open) playback.skip();
+  if (key === "Escape" && !byId("dialog").open) playback.resume();
 }
 
 function undo() {
@@ -121,6 +132,7 @@ function redo() {
 }
 
 async function save() {
+  await sender.settled();
   download(timeline.text);
   await send("saved");
   showFlash({ text: "Saved as script.txt." });
@@ -184,7 +196,7 @@ function currentView() {
   const key = currentKey(entries, keys, step);
   const command = entries.findLastIndex(({ type }) => type !== "skipped");
   const format = new ClockFormat(state);
-  const { state: earlier } = timeline.frames[timeline.endOf(command - 1)] ?? START; // before the latest command
+  const earlier = timeline.stateAfter(command - 1); // before the latest command
   return {
     timeline,
     playback,
@@ -225,14 +237,14 @@ function render() {
   byId("legend").open = !hasStep || Boolean(viewState.legend);
   document.body.classList.toggle("lesson", hasStep);
   caption.render(view);
-  const isRewound = playback.rewound !== null;
-  byId("stage").classList.toggle("rewound", isRewound);
+  byId("stage").classList.toggle("rewound", playback.earlierLine !== null);
   byId("stage").classList.toggle("waiting", view.isStalled || playback.isCrossingSlowLink);
   picture.render(view);
   messages.render(view);
   inspector.render(view);
   queries.render(view);
   renderControls(view);
+  renderResult(view);
   renderWrites(view);
   renderExplanations(view);
   renderStores(view);
@@ -261,24 +273,26 @@ function branchNotice() {
 
 /** Returns the most important notice about the cluster and the animation, or null. */
 function currentNotice() {
-  if (status.trouble) {
+  if (status.failure) {
     const action = () => send("do", { lines: [] });
-    return { text: `The cluster has stopped: ${status.trouble}.`, label: "Restart", action };
+    return { text: `The cluster has stopped: ${status.failure}.`, label: "Restart", action };
   }
   const replaying = { text: "Replaying the script in a new cluster…" };
   if (playback.replayed !== null) return replaying;
-  const backToNow = { label: "Back to now", action: () => playback.skip() };
+  const backToNow = { label: "Back to now", action: () => playback.resume() };
   if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
-  if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play.", ...backToNow };
+  const { earlierLine, isPaused, isAtEnd } = playback;
+  const at = earlierLine === null ? "" : ` at line ${earlierLine + 1}`;
+  if (isPaused && !isAtEnd) return { text: `Paused${at}. Press Step or Play.`, ...backToNow };
+  if (at) return { text: `Playing again,${at}.`, ...backToNow };
   if (isReplaySlow && playback.isAtEnd) return replaying;
   if (isCommandSlow && playback.isAtEnd) return { text: describeWait(timeline.entries[timeline.done]) };
   return flash;
 }
 
-/** Says what a slow line is waiting for. An answer may wait for a run of the original (see ../original_lesson.py). */
-function describeWait({ text, plain, origin, by_gossip: isByGossip }) {
-  if (isByGossip) return "Waiting for gossip…";
-  if (origin !== null && startsAnswer(plain)) return "Comparing this run with the original lesson…";
+/** Says what a slow line is waiting for. */
+function describeWait({ text, plain, by_gossip }) {
+  if (by_gossip) return "Waiting for gossip…";
   return !plain || isComment(plain) ? "Waiting for the cluster…" : `Running ${shorten(text, 40)}…`;
 }
 
@@ -289,10 +303,10 @@ function showConnectionProblem(text) {
 
 // -- updates from the server ----------------------------------------------------------------------------------
 
-function onHello({ report, lessons, with_gossip: withGossip, commands: scriptCommands }) {
+function onHello({ report, lessons, with_gossip, commands: scriptCommands }) {
   const commands = [...scriptCommands, ...[...QUERIES.values()].map(({ usage, summary }) => [usage, summary])];
   byId("report").href = report;
-  Object.assign(dialogs, { lessons, withGossip, commands });
+  Object.assign(dialogs, { lessons, withGossip: with_gossip, commands });
   update(
     byId("commands"),
     commands.map(([usage]) => element("option", { value: usage.split(" ")[0] })),
@@ -300,14 +314,13 @@ function onHello({ report, lessons, with_gossip: withGossip, commands: scriptCom
 }
 
 function onUpdate(latest) {
-  if (latest.opened !== status.opened) {
+  if (latest.token !== status.token) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
     flash = null;
     forgetScriptChoices();
     caption.reset();
-    playback.isPaused = false;
   }
-  const bookmark = !status.opened && restoreViewState(latest);
+  const bookmark = !status.token && restoreViewState(latest);
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
@@ -327,7 +340,7 @@ function restoreControls(bookmark) {
 /** Sets `isCommandSlow` or `isReplaySlow` if the next line takes long. */
 function timeNextLine() {
   const state = timeline.entries[timeline.done]?.state;
-  const line = `${status.age} ${timeline.done} ${state}`;
+  const line = `${status.generation} ${timeline.done} ${state}`;
   if (line === timedLine) return;
   timedLine = line;
   isCommandSlow = isReplaySlow = false;
@@ -346,13 +359,19 @@ function onConnection(isConnected) {
   showConnectionProblem(isConnected ? "" : "Connection lost. Retrying… Is daadkvs play still running?");
 }
 
+function saveView() {
+  if (status.token) saveViewState(status, playback.bookmark);
+}
+
 guardDoubleClicks();
+bindResultBar();
 new Gestures(picture, run, select);
 bindControls(playback, dialogs, { ask, run, save, undo, redo, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
 addEventListener("keydown", onKey);
 addEventListener("resize", scheduleRender);
-addEventListener("pagehide", () => status.opened && saveViewState(status, playback.bookmark));
+addEventListener("pagehide", saveView);
+addEventListener("visibilitychange", saveView); // a browser discards a hidden tab without any further event
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 
 try {

@@ -44,6 +44,18 @@ export class Playback {
     return this.rewound !== null || this.position < this.#lastRepeated;
   }
 
+  /** The index of the line on the screen if it is an earlier one, or else null. An animation that is only catching up
+   *  with the cluster counts as the present, unless it is paused. */
+  get earlierLine() {
+    const { line } = this.active ?? this.frame;
+    return (this.showsPast || this.isPaused) && this.replayed === null && this.#isEarlier(line) ? line : null;
+  }
+
+  #isEarlier(line) {
+    const { entries, done } = this.timeline;
+    return entries.slice(line + 1, done).some(({ type }) => type !== "skipped");
+  }
+
   get frame() {
     return this.timeline.frames[this.index] ?? START;
   }
@@ -54,7 +66,8 @@ export class Playback {
 
   /** The cluster in which the next command will run. The animation may be behind it. */
   get target() {
-    return this.rewound === null ? this.timeline.expected : this.frame.state;
+    const { timeline, earlierLine } = this;
+    return earlierLine === null ? timeline.expected : timeline.stateAfter(earlierLine);
   }
 
   /** The cluster's time, as far as the gossip timers on the screen have run. */
@@ -94,7 +107,7 @@ export class Playback {
       position,
       rewound,
       lastRepeated: this.#lastRepeated,
-      age: this.#generation,
+      generation: this.#generation,
       edition: this.#edition,
     };
     return { speed, showsClocks, isPaused, place: isHeld ? place : null };
@@ -103,31 +116,31 @@ export class Playback {
   /** Returns to a bookmark after the first update. Its place counts only in the same script and cluster. */
   restore({ place, ...settings }) {
     Object.assign(this, settings);
-    if (place?.age !== this.#generation || place.edition !== this.#edition) return;
+    if (place?.generation !== this.#generation || place.edition !== this.#edition) return;
     Object.assign(this, { position: place.position, rewound: place.rewound });
     this.#lastRepeated = place.lastRepeated;
     this.#countdown = {};
   }
 
   /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. A change
-   *  of the script returns to the present, and ends a pause that Step began in the past. */
-  follow({ age, edition, kept, lesson, count, gossip }) {
+   *  of the script returns to the present, and ends any pause, as does a new cluster. */
+  follow({ generation, edition, replayed, lesson, count, gossip }) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
     this.#gossips = gossip;
-    if (edition !== this.#edition && this.showsPast) {
-      if (this.rewound === null) this.isPaused = false;
-      this.#jump(frames.length - 1);
+    if (edition !== this.#edition || generation !== this.#generation) {
+      if (this.showsPast || this.isPaused) this.#jump(frames.length - 1);
+      this.isPaused = false;
     }
     this.#edition = edition;
     if (!this.#generation) {
       this.#jump(frames.length - 1);
       this.#countdown = { since: this.state.time, time: Infinity };
-    } else if (age !== this.#generation) {
+    } else if (generation !== this.#generation) {
       this.#jump(-1);
-      this.replayed = kept;
-    } else if (this.replayed !== null) this.replayed = kept;
-    this.#generation = age;
+      this.replayed = replayed;
+    } else if (this.replayed !== null) this.replayed = replayed;
+    this.#generation = generation;
     if (this.replayed !== null && done >= this.replayed) {
       this.#jump(frames.findLastIndex(({ line, isGossip }) => line < this.replayed && !isGossip));
       this.replayed = null;
@@ -171,9 +184,8 @@ export class Playback {
 
   /** Shows the cluster after an earlier line. */
   rewind(line) {
-    const { entries, frames, done } = this.timeline;
-    this.#jump(frames.length - 1);
-    if (entries.slice(line + 1, done).some(({ type }) => type !== "skipped")) this.rewound = this.timeline.endOf(line);
+    this.#jump(this.timeline.frames.length - 1);
+    if (this.#isEarlier(line)) this.rewound = this.timeline.endOf(line);
     this.render();
   }
 

@@ -10,13 +10,14 @@ const MIN_FOLDED = 4; // this many consecutive lines with the same command are s
 const MAX_FOLDED_IDS = 8;
 const MAX_LINE_LENGTH = 200;
 
-// These take the plain spelling of a line (see ../live_script.py).
+// These take the plain spelling of a line (see ../entries.py).
 export const isComment = (plain) => plain.startsWith("#");
 export const isHeader = (plain) => plain.startsWith("# Made with daadkvs play");
-export const commentText = (plain) => plain.replace(/^#\s?/, "");
+export const isNote = (plain) => /^#>( |$)/.test(plain); // see ../lessons.py
+export const commentText = (plain) => plain.replace(isNote(plain) ? /^#> ?/ : /^#\s?/, "");
 
 /** Returns the name of a line on the page. */
-export const labelOf = ({ text, by_gossip: isByGossip }) => (isByGossip ? "wait for gossip" : text);
+export const labelOf = (entry) => (entry.by_gossip ? "wait for gossip" : entry.text);
 
 /** Returns what a line printed, its error, and any deaths noticed meanwhile, as a list of {text, kind}. */
 export function outputOf({ key, answer, length, version, store, lengths, error, changes }) {
@@ -33,7 +34,7 @@ export function outputOf({ key, answer, length, version, store, lengths, error, 
 
 /** Returns what consecutive lines must share to be shown as one row, if this line can be. */
 function foldingKind({ plain }) {
-  if (isComment(plain)) return commentText(plain) && !isHeader(plain) ? "#" : undefined;
+  if (isComment(plain)) return commentText(plain) && !isHeader(plain) && !isNote(plain) ? "#" : undefined;
   return plain.match(/^(join\w+|killServer|(break|create)Connection)\b/)?.[1];
 }
 
@@ -50,7 +51,7 @@ function refusalSummary(timeline, line) {
   const { state } = timeline.frames.find((frame) => frame.line === line && frame.isFinal);
   const { version, verb } = state.seen(ids[0], key) ?? {};
   const { value } = timeline.write(version);
-  return `Client ${ids[0]} ${verb} ${shorten(value)}, which had not reached ${nameServers(state.usable(ids[0]))}.`;
+  return `Client ${ids[0]} ${verb} ${shorten(value)}, which ${nameServers(state.usable(ids[0]))} did not have.`;
 }
 
 export class ScriptList {
@@ -63,7 +64,8 @@ export class ScriptList {
     this.list.addEventListener("keydown", (event) => this.onKey(event));
   }
 
-  /** Draws the lines up to `lastLine`. The comments of lessons and exercises are left to the caption. */
+  /** Draws the lines up to `lastLine`. The comments of lessons and exercises are left to the caption, except
+   *  the user's notes. */
   render(view, lastLine) {
     Object.assign(this, { view, lastLine });
     const { timeline, playback, status, command } = view;
@@ -120,7 +122,7 @@ export class ScriptList {
     const output =
       isFinished && entries.flatMap(outputOf).map((line) => element("p", { class: `output ${line.kind}` }, line.text));
     if (!plain || isComment(plain)) {
-      const paragraph = showsComments && entries.map((entry) => commentText(entry.plain)).join(" ");
+      const paragraph = (showsComments || isNote(plain)) && entries.map((entry) => commentText(entry.plain)).join(" ");
       return element("li", { class: isHeader(plain) ? "comment header" : "comment" }, paragraph, output);
     }
     const label = [

@@ -46,36 +46,43 @@ export class Sender {
     return reported(this.replace(path));
   }
 
-  /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
-   *  were accepted. `commands` is a list of texts or a builder (see commands.js). The timeline then has their lines.
+  /** Waits until the requests so far have been answered or have failed. The page then has the lines of any command. */
+  settled() {
+    return this.#pending;
+  }
+
+  /** Executes commands after the line on the screen, and returns whether they were accepted. `commands` is a list of
+   *  texts or a builder (see commands.js). The timeline then has their lines.
    *
-   *  The lines after a selected one are removed. With `onReturn`, they wait instead, and it is called once they do. */
+   *  The lines after an earlier one are removed. With `onReturn`, they wait instead, and it is called once they do. */
   run(commands, onReturn) {
     const { timeline, playback } = this;
-    const { age, edition } = this.status();
-    const { frame, rewound } = playback;
+    const { generation, edition } = this.status();
+    const { earlierLine } = playback;
+    const shown = earlierLine === null ? playback.frame.state : playback.target;
     const linesIn = (state) => (Array.isArray(commands) ? commands : commands(state, timeline));
-    if (rewound === null && !playback.isPaused) playback.skip();
+    if (earlierLine === null) playback.skip();
     return this.#enqueueForScript(async () => {
       // A new cluster, or a change of the script, has returned the page to the present.
-      const isEarlier = rewound !== null && age === this.status().age && edition === this.status().edition;
-      const lines = linesIn(isEarlier ? frame.state : timeline.expected);
+      const isEarlier =
+        earlierLine !== null && generation === this.status().generation && edition === this.status().edition;
+      const lines = linesIn(isEarlier ? shown : timeline.expected);
       if (!lines.length) {
-        if (linesIn(frame.state).length) throw new Error(OUTDATED);
+        if (linesIn(shown).length) throw new Error(OUTDATED);
       } else if (isEarlier && onReturn) {
-        await request("do", { lines, back_to: frame.line + 1 });
+        await request("do", { lines, back_to: earlierLine + 1 });
         onReturn();
-      } else await request("do", { lines, after: isEarlier ? frame.line + 1 : null });
+      } else await request("do", { lines, after: isEarlier ? earlierLine + 1 : null });
       await this.catchUp();
     });
   }
 
   /** Queues a task for the script on the screen, and returns whether it succeeded. It fails in any other script. */
   #enqueueForScript(task) {
-    const { opened } = this.status();
+    const { token } = this.status();
     const result = this.#enqueue(async () => {
       await this.catchUp();
-      if (opened && opened !== this.status().opened) throw new Error(REPLACED);
+      if (token && token !== this.status().token) throw new Error(REPLACED);
       await task();
     });
     return reported(result);

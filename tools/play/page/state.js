@@ -1,5 +1,5 @@
 // The state of the cluster at one moment. States are immutable and share their unchanged parts.
-// Ids are strings. Versions, replicas, clocks and changes are defined in ../live_cluster.py.
+// Ids are strings. Versions, replicas, clocks and changes are defined in ../entries.py.
 
 import { regroup } from "./groups.js";
 

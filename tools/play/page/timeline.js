@@ -18,7 +18,7 @@ import { count, shorten } from "./elements.js";
 import { predict } from "./prediction.js";
 import { ClusterState } from "./state.js";
 
-export const [WAITING, QUEUED, RUNNING, DONE] = [0, 1, 2, 3]; // the states of an entry, as in ../live_script.py
+export const [WAITING, QUEUED, RUNNING, DONE] = [0, 1, 2, 3]; // the states of an entry, as in ../entries.py
 
 export const START = { line: -1, legs: [], state: new ClusterState(), notes: [], isFinal: true };
 
@@ -71,6 +71,11 @@ export class Timeline {
   /** Returns the index of a line's last frame. */
   endOf(line) {
     return this.frames.findLastIndex((frame) => frame.line <= line);
+  }
+
+  /** Returns the cluster after a line. */
+  stateAfter(line) {
+    return (this.frames[this.endOf(line)] ?? START).state;
   }
 
   /** Returns everything that is known about a version. */

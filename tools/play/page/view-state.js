@@ -28,17 +28,17 @@ export const viewState = {
 export const forgetScriptChoices = () => Object.assign(viewState, scriptChoices());
 
 /** Stores the view, with the `bookmark` of playback.js. `status` is the latest update from the server. */
-export function saveViewState({ opened }, bookmark) {
+export function saveViewState({ token }, bookmark) {
   try {
-    sessionStorage.setItem(STORAGE_KEY, JSON.stringify({ opened, viewState, bookmark }));
+    sessionStorage.setItem(STORAGE_KEY, JSON.stringify({ token, viewState, bookmark }));
   } catch {} // the browser's storage is blocked or full
 }
 
 /** Restores the stored view if it is of this script, and returns its bookmark. Otherwise returns null. */
-export function restoreViewState({ opened }) {
+export function restoreViewState({ token }) {
   try {
     const saved = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
-    if (saved?.opened !== opened) return null;
+    if (saved?.token !== token) return null;
     Object.assign(viewState, saved.viewState);
     return saved.bookmark;
   } catch {
