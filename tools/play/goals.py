@@ -7,7 +7,7 @@ task allows. It searches for one *scenario*: steps that do all parts of the task
 them that the task forbids. Each part is looked for only among the steps that continue the previous part.
 
 Steps outside the scenario don't count. A student may take detours, or fail and start again, and a solved exercise
-stays solved.
+stays solved. The exception is a task about the script itself, such as "add one command": there every line counts.
 
 A goal returns None if it finds a complete scenario, and otherwise a sentence that says what is missing.
 """
@@ -23,8 +23,9 @@ from typing import NamedTuple
 from base.system.display import listed, printable
 from checking.outcomes.analysis import Outcomes, outcomes
 from tools.play.attempt import Attempt, State, Step
+from tools.play.entries import Entry
 from tools.play.lessons import Exercise
-from tools.play.live_cluster import MAX_VALUE_LENGTH, Json
+from tools.play.live_cluster import MAX_VALUE_LENGTH
 
 MAX_SEARCH_STEPS = 5_000
 """Bounds the search for a script's possible outputs, which runs while the page waits."""
@@ -186,6 +187,8 @@ def _wins(attempt: Attempt, put: Step, servers: set[int], name: str) -> str | No
     for later in attempt.after(put, "put"):
         if later.key == put.key:
             return f"{name} (line {put.line}) loses to the later write in line {later.line}. Try again."
+    if dead := [f"server {server}" for server in sorted(servers - attempt.now.running)]:
+        return f"{name} (line {put.line}) must win on running servers. Restart {listed(dead)}."
     lacking = [f"server {server}" for server in sorted(servers) if not attempt.now.shows(server, put)]
     return f"{name} (line {put.line}) has not won on {listed(lacking)} yet."
 
@@ -427,32 +430,7 @@ def _only_copy_recovered(attempt: Attempt) -> str | None:
 # -- possible outputs --------------------------------------------------------------------------------------
 
 
-def _is_given_put(step: Step) -> bool:
-    return step.name == "put" and (step.client, step.server, step.key, step.value) == (5, 0, "k", "v")
-
-
-def _is_given_get(step: Step) -> bool:
-    return step.name == "get" and (step.client, step.key) == (6, "k")
-
-
-def _can_affect_k(step: Step) -> bool:
-    return step.name not in (None, "get", "printStore") and step.key in ("", "k")
-
-
-def _added_commands(attempt: Attempt, get: Step) -> list[Step]:
-    """Return the commands that were added for this get. An earlier try counts only if its rewiring remains."""
-
-    def is_rewired(step: Step) -> bool:
-        connections = step.state.connections
-        return step.state.links != {0: {1}, 1: {0}} or (connections.get(5), connections.get(6)) != ([0], [1])
-
-    earlier = attempt.before(get)
-    joins = attempt.named("joinServer") + attempt.named("joinClient")
-    given = [next((join for join in joins if join.ids == ids), None) for ids in ([0], [1], [5, 0], [6, 1])]
-    this_try = takewhile(lambda step: not _is_given_put(step) and not _is_given_get(step), earlier)
-    moves = [step for step in this_try if step.name in ("put", "stabilize")]
-    rewirings = [step for step in takewhile(is_rewired, earlier) if step.name not in ("put", "stabilize")]
-    return [step for step in moves + rewirings if _can_affect_k(step) and step not in given]
+GIVEN_COMMANDS = ("joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1", "put 5 k v", "get 6 k")
 
 
 @lru_cache(maxsize=256)
@@ -462,22 +440,28 @@ def _possible_outputs(script: str) -> Outcomes:
 
 
 def _only_output(expected: str, attempt: Attempt) -> str | None:
-    def prints_only_expected(get: Step) -> str | None:
-        if get.server != 1 and not get.is_refused:
-            return f"Server {get.server} answered the get in line {get.line}, but client 6 must use server 1."
-        if len(added := _added_commands(attempt, get)) > 1:
-            first, second, *_ = sorted(step.line for step in added)
-            return f"Lines {first} and {second} each add a command, but the task allows only one. {back}"
-        commands = [*filter(_can_affect_k, attempt.steps[: get.index]), get]
-        possible = _possible_outputs("".join(f"{step.text}\n" for step in commands))
-        if others := possible.stdouts - {f"{expected}\n".encode()}:
-            return f"The get in line {get.line} can print {printable(min(others).decode().strip(), 40)}. {back}"
-        return None if possible.is_complete else f"The script is too long to list its possible outputs. {back}"
-
-    back = "Click an earlier line to go on from there."
-    put = next(filter(_is_given_put, attempt.puts), attempt.steps[-1])
-    no_get = "The script needs `put 5 k v` at server 0 and, after it, `get 6 k`, and both must succeed."
-    return _judge(map(prints_only_expected, filter(_is_given_get, attempt.after(put))), no_get)
+    """Judge the whole script, which must be the given commands and one more."""
+    back = "Use Undo or Edit, or click an earlier line to go on from there."
+    lacking, added = [*GIVEN_COMMANDS], []
+    for line, entry in attempt.commands.items():
+        if "error" in entry:
+            return f"The command in line {line} has failed. {back}"
+        if entry["plain"] in lacking:
+            lacking.remove(entry["plain"])
+        else:
+            added.append(line)
+    if len(added) > 1:
+        return f"Lines {added[0]} and {added[1]} each add a command, but the task allows only one. {back}"
+    if lacking:
+        return f"The script needs {listed(f'`{command}`' for command in lacking)}."
+    commands = [entry["plain"] for entry in attempt.commands.values()]
+    if commands.index("get 6 k") < commands.index("put 5 k v"):
+        return f"`get 6 k` must come after `put 5 k v`. {back}"
+    possible = _possible_outputs("".join(f"{command}\n" for command in commands))
+    if others := possible.stdouts - {f"{expected}\n".encode()}:
+        printed = (printable(line, 40) for line in min(others).decode().splitlines())
+        return f"The script can print {', then '.join(printed)}. {back}"
+    return None if possible.is_complete else f"The possible outputs of the script could not be listed. {back}"
 
 
 GOALS: dict[str, list[Callable[[Attempt], str | None]]] = {
@@ -495,6 +479,6 @@ GOALS: dict[str, list[Callable[[Attempt], str | None]]] = {
 """The goals of each lesson's exercises, in order."""
 
 
-def find_missing_part(exercise: Exercise, entries: Sequence[Json]) -> str | None:
+def find_missing_part(exercise: Exercise, entries: Sequence[Entry]) -> str | None:
     """Describe the first part of an exercise that a script's executed entries have not done, or return None."""
     return GOALS[exercise.lesson][exercise.number](Attempt(entries))

@@ -20,7 +20,7 @@ import pytest
 
 from daadkvs import Run
 from tools.play.goals import GOALS, find_missing_part
-from tools.play.lessons import Exercise, catalogue, is_command
+from tools.play.lessons import Exercise, catalogue, is_command, plain
 from tools.play.live_cluster import LiveCluster
 
 pytestmark = pytest.mark.long
@@ -54,7 +54,7 @@ def play(exercise: Exercise, lines: list[str]) -> Iterator[tuple[str, list[str]]
                     text = command.removeprefix("!")
                     (result,) = cluster.execute(len(entries) + 1, [text])
                     assert (result["type"] == "ok") == (text == command), result
-                    entries.append({"text": text, **result, "changes": [cluster.observe()]})
+                    entries.append({"text": text, "plain": plain(text), **result, "changes": [cluster.observe()]})
                 verdicts.append(find_missing_part(exercise, entries) or "solved")
 
 
