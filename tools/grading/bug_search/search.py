@@ -79,7 +79,7 @@ class BugSearch:
         """Use *settings* for generated scripts. *progress* receives the seconds of random search and the activity."""
         self.findings: dict[str, Finding] = {}  # by kind, or in a replay by script and kind
         self.tests_run = 0
-        self.failed_tests: list[str] = []
+        self.failures: list[Trial] = []  # a run of each test or replayed script that failed
         self.random_scripts_run = 0
         self.suggested_pattern = ""
         self._runner = runner
@@ -88,6 +88,11 @@ class BugSearch:
         self._progress = progress
         self._seconds = 0.0
         self._shrinks: Counter[Kind] = Counter()
+
+    @property
+    def failed_tests(self) -> list[str]:
+        """The names of the failed tests."""
+        return [trial.case.name for trial in self.failures]
 
     def smoke_test(self) -> bool:
         """Run a trivial script, and return whether the program works well enough to search. Raises CannotRunError."""
@@ -105,9 +110,9 @@ class BugSearch:
         for start in range(0, len(cases), self._runner.jobs):
             trials += self._search(cases[start : start + self._runner.jobs], f"test {start + 1} of {len(cases)}")
             self.tests_run = len(trials)
-            self.failed_tests = [trial.case.name for trial in trials if not trial.mark.correct]
+            self.failures = [trial for trial in trials if not trial.mark.correct]
         trials = self._adopt_pattern(trials)
-        self.failed_tests = [trial.case.name for trial in trials if not trial.mark.correct]
+        self.failures = [trial for trial in trials if not trial.mark.correct]
         for trial in sorted(trials, key=lambda trial: len(trial.case.script)):
             self._investigate(trial)
 
@@ -129,8 +134,7 @@ class BugSearch:
             self._check_start(trials[0])
             trials = self._adopt_pattern(trials)
             self.tests_run += 1
-            if not all(trial.mark.correct for trial in trials):
-                self.failed_tests.append(case.name)
+            self.failures += [trial for trial in trials if not trial.mark.correct][:1]
             for kind in Kind:
                 if finding := _tally(trials, kind):
                     self.findings.setdefault(kind.name if kind is Kind.FORMAT else f"{case.name} {kind.name}", finding)
