@@ -18,7 +18,9 @@ import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from string import Template
+from tempfile import TemporaryDirectory
 
+from base.system.output_file import naming, write_file
 from control.output_paths import OutputError, check_outputs
 from tools.cli.shared import at_least, called, make_parser, run_main
 from tools.cli.stopping import deferred_signals
@@ -52,7 +54,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
         if options.hidden:
             seed = secrets.randbits(56) if options.seed is None else options.seed
             folders[private] = private_tests(folders[tests], options.hidden, seed)
-        _write(folders)
+        _write(options.folder, folders)
     except OutputError as error:
         parser.exit(2, f"error: {error}\n")
     except OSError as error:
@@ -106,14 +108,16 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     return parser
 
 
-def _write(folders: Mapping[Path, Mapping[str, bytes]]) -> None:
-    """Create files, given by folder and name. A signal waits until all are complete. Raises OSError."""
-    with deferred_signals():
+def _write(root: Path, folders: Mapping[Path, Mapping[str, bytes]]) -> None:
+    """Create files, given by folder and name. They appear in *root* only when all are complete. Raises OSError."""
+    root.mkdir(parents=True, exist_ok=True)
+    with naming(root), deferred_signals(), TemporaryDirectory(prefix=".daadkvs-", dir=root) as staging:
         for folder, files in folders.items():
-            folder.mkdir(parents=True, exist_ok=True)
+            (draft := staging / folder.relative_to(root)).mkdir(exist_ok=True)
             for name, content in files.items():
-                with (folder / name).open("xb") as file:
-                    file.write(content)
+                write_file(draft / name, content)
+        for path in [*Path(staging).iterdir()]:
+            path.rename(root / path.name)
 
 
 def _public_tests(options: argparse.Namespace) -> dict[str, bytes]:
