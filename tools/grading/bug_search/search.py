@@ -219,8 +219,8 @@ class BugSearch:
             candidate = _case_of(case.name, script, case.settings)
             if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
                 return False
-            if kind is Kind.HANG and original.violation.unanswered and not finding.violation.unanswered:
-                return False  # only a missing answer shows that the program is stuck, rather than unable to exit
+            if kind in (Kind.HANG, Kind.CRASH) and original.violation.unanswered and not finding.violation.unanswered:
+                return False  # only a missing answer shows that the program fails before the end of its input
             case, self.findings[kind.name] = candidate, finding
             return True
 
