@@ -161,7 +161,7 @@ class GradingPolicy:
     @cached_property
     def _system(self) -> list[Rule]:
         """Show the system folders. If one such as /opt holds the course, it may hold others: show only its software."""
-        mixed = self._occupied.intersection(software.MIXED_FOLDERS)
+        mixed = self._occupied.intersection(map(os.path.realpath, software.MIXED_FOLDERS))
         entries = _resolve(entry for folder in mixed for entry in software.software_entries(folder)) - self._occupied
         return [*_rules(Access.PRIVATE, _resolve(software.SYSTEM) | entries), *_rules(Access.HIDDEN, mixed)]
 

@@ -67,7 +67,7 @@ def check_view(tests: Path, shown: list[Path], hidden: list[Path], *options: str
     lines += [f"test -s '{path}' && echo 'visible {path}'" for path in hidden]
     ann = hand_in(tests.parent / "in" / "ann", {"master": "\n".join(["#!/bin/sh", *lines, "echo a:b\n"])})
     (found,) = marks(tests, "--submissions", ann, *options, **keywords).values()
-    assert found["score"] == 1, found
+    assert [test["passed"] for test in found["tests"]] == [True], found  # An extra line would cost no points.
 
 
 def create(folder: Path, *names: str) -> list[Path]:
