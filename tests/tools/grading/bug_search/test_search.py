@@ -104,6 +104,14 @@ def test_flaky_script_is_rejected(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_crash_is_not_shrunk_to_an_error_at_the_end_of_input() -> None:
+    with searching(f"sed /stabilize/q | {CORRECT}; exit 1") as search:
+        search.run_suite([make_case("test", [b"joinServer 0", b"joinClient 5 0", b"stabilize", b"get 5 x"], SETTINGS)])
+    (finding,) = search.findings.values()
+    assert b"stabilize" in finding.trial.case.script
+
+
+@pytest.mark.long
 def test_replay_tells_a_crash_at_the_end_from_a_failed_start() -> None:
     cases = [make_case("saved", [b"joinServer 0"], SETTINGS)]
     with searching(f"{CORRECT}; kill -9 $$", shrink_seconds=0) as search:
