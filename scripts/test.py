@@ -35,10 +35,10 @@ from base.system.foreground import is_in_foreground
 from control.output_paths import OutputError
 from tools.cli.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.replay import with_header
-from tools.grading.bug_search.report import describe
+from tools.grading.bug_search.report import describe, summarize
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.saving import check_folder, save
-from tools.grading.bug_search.search import BugSearch, CannotRunError
+from tools.grading.bug_search.search import BugSearch, CannotRunError, Finding
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import leftover_note
@@ -75,9 +75,31 @@ class _Setup(NamedTuple):
     rules: SubmissionSettings
 
 
+class _Saver:
+    """Saves failures in a folder, until that fails for the first time."""
+
+    def __init__(self, folder: Path, setup: _Setup) -> None:
+        self.paths: list[Path] = []
+        self.has_failed = False
+        self._folder = folder
+        self._setup = setup
+
+    def save(self, finding: Finding, name: str = "") -> tuple[Finding, Path | None]:
+        """Return the finding with the line numbers of its file, and that file if it could be written."""
+        finding = with_header(finding, self._setup.cases, self._setup.settings)
+        if not self.has_failed:
+            try:
+                self.paths.append(save(finding, self._folder, name))
+            except OSError as error:
+                _fail(f"{error.filename or self._folder}: {error.strerror}")
+                self.has_failed = True
+        return finding, None if self.has_failed else self.paths[-1]
+
+
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 for an error."""
     options = _parser(prog).parse_intermixed_args(argv)
+    options.replay_command = _replay_command(options, prog or shlex.join([sys.executable, sys.argv[0]]))
     if sys.platform == "linux" and find_spec("setproctitle"):
         from setproctitle import setproctitle
 
@@ -107,7 +129,15 @@ def _run(options: argparse.Namespace) -> int:
         for line in output:
             print(line, file=sys.stderr)
         return status
-    saved = _print_findings(options, setup, search)
+    saver = _Saver(options.output, setup)
+    _print_findings(options, search, saver)
+    if search.failures and not options.replay:
+        try:
+            _print_failed_tests(search, saver)
+        except KeyboardInterrupt:  # The diagrams of many tests take seconds.
+            interrupted = True
+    if saver.paths:
+        print(f"To replay a script: {options.replay_command} {printable(shlex.quote(str(saver.paths[0])), 500)}")
     _print_summary(options, search, interrupted)
     if runner.exceeded_timeout:
         print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
@@ -119,7 +149,7 @@ def _run(options: argparse.Namespace) -> int:
     for note in workers.notes:
         print(note)
     if search.findings:
-        return 1 if saved else 2
+        return 2 if saver.has_failed else 1
     return 130 if interrupted else 0
 
 
@@ -217,6 +247,14 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     return parser
 
 
+def _replay_command(options: argparse.Namespace, prog: str) -> str:
+    """Return the command that replays a saved script. The script's header has the remaining options."""
+    given = _given(options, "master", "build", "python", "tests", "jobs")
+    given |= {"output": options.output} if options.output != _OUTPUT else {}
+    words = [word for name, value in given.items() for word in (f"--{name}", str(value))]
+    return " ".join([prog, *map(shlex.quote, words), *["--no-namespaces"] * options.no_namespaces])
+
+
 def _read_setup(options: argparse.Namespace) -> _Setup:
     """Read the scripts, and combine tests.toml with the options. Raises SuiteError and SettingError."""
     folder = options.tests or Path()
@@ -312,23 +350,27 @@ def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> 
     return search, False
 
 
-def _print_findings(options: argparse.Namespace, setup: _Setup, search: BugSearch) -> bool:
-    """Print the findings and, unless this is a replay, save them. Return False if saving failed."""
-    can_save = True
+def _print_findings(options: argparse.Namespace, search: BugSearch, saver: _Saver) -> None:
+    """Print the findings and, unless this is a replay, save them."""
     for finding in search.findings.values():
-        location = f" in {printable(finding.trial.case.name, 500)}" if options.replay else ""
-        if can_save and not options.replay:
-            finding = with_header(finding, setup.cases, setup.settings)
-            try:
-                location = f", saved as {save(finding, options.output)}"
-            except OSError as error:
-                _fail(f"{error.filename or options.output}: {error.strerror}")
-                can_save = False
+        if options.replay:
+            location = f" in {printable(finding.trial.case.name, 500)}"
+        else:
+            finding, path = saver.save(finding)
+            location = f", saved as {path}" if path else ""
         print(*describe(finding, location), "", sep="\n")
         if finding.violation.kind is Kind.FORMAT and (pattern := search.suggested_pattern):
             print("Print only key:value lines on stdout, or accept this format, as the rest of this run did:")
             print(f"  as an option:   --pattern {shlex.quote(pattern)}\n  in tests.toml:  {as_setting(pattern)}\n")
-    return can_save
+
+
+def _print_failed_tests(search: BugSearch, saver: _Saver) -> None:
+    """Save and explain each failed test of the suite. It may show another bug than the finding of its kind."""
+    print("Failed tests:")
+    for trial in search.failures:
+        finding, path = saver.save(Finding(trial.mark.violations[0], trial), trial.case.name)
+        print(*summarize(finding.trial, shlex.quote(str(path or trial.case.name))), sep="\n", flush=True)
+    print()
 
 
 def _print_summary(options: argparse.Namespace, search: BugSearch, interrupted: bool) -> None:
@@ -337,8 +379,12 @@ def _print_summary(options: argparse.Namespace, search: BugSearch, interrupted: 
     elif not search.tests_run:
         print("Stopped early, because this problem would hide all others.")
         return
-    if search.failed_tests:
-        print(f"Failed: {printable(', '.join(search.failed_tests), 2000)}")
+    if search.failures and options.replay:
+        described = {finding.trial.case.name for finding in search.findings.values()}
+        for trial in search.failures:
+            if trial.case.name not in described:  # A wrong format is described at length only once.
+                print(*summarize(trial, trial.case.name), "", sep="\n")
+        print(f"Failed: {printable(', '.join(trial.case.name for trial in search.failures), 2000)}")
     scope = _count(search.tests_run, "script" if options.replay else "test")
     if not options.replay:
         scope += f" and {_count(search.random_scripts_run, 'random script')} (--seed {options.seed})"

@@ -197,6 +197,7 @@ def test_advice_for_too_many_outputs(tmp_path: Path, files: dict[str, str], endi
 def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: int) -> None:
     program(tmp_path, f"import os\nos.system('sleep 600 &')\nmain(Plain())\n{end}")
     output = search(tmp_path, *OWN_SUITE, "--shrink-time", "0", status=status)
+    output = re.sub("(?s)Failed tests:.*?\n\n", "", output)  # Each test has its own explanation.
     assert len(re.findall("left .*process.* running", output)) == 1
 
 

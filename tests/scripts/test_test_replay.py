@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import html
 import re
+import shlex
 import sys
 from pathlib import Path
 
@@ -80,3 +82,22 @@ def test_lenient_settings_of_a_replay_do_not_hide_the_failure(tmp_path: Path) ->
     hand_in(tmp_path, {"master.py": FORGETFUL, "tests.toml": "[defaults]\nallow_err_key = true\n"}, executable=False)
     failing_run(tmp_path)
     failing_run(tmp_path, "failures/err-key-instead-of-err-dep.txt", suite=False)
+
+
+def test_each_failed_test_is_explained_and_replayed_as_printed(tmp_path: Path) -> None:
+    """Two bugs cause the same kind of failure: the program shortens values, and changes their case."""
+    start = "# A title\njoinServer 0\njoinClient 5 0\n"
+    values = {"long value": "abcdefghijk", "upper.case": "A", "plain": "a"}
+    hand_in(tmp_path / "suite", {f"{name}.txt": f"{start}put 5 k {text}\nget 5 k\n" for name, text in values.items()})
+    hand_in(tmp_path, {"my store.py": FORGETFUL.replace("= words[2]", "= words[2][:9].lower()")}, executable=False)
+    report = failing_run(tmp_path, "--timeout=30", "--master", shlex.join([sys.executable, "my store.py"]))
+    listed = re.findall(r"^('?failures/.*)\n  [A-Z][\w ]+: (.*)", report, re.MULTILINE)
+    assert [path for path, _ in listed] == ["'failures/long value.txt'", "failures/upper.case.txt"]
+    (command,) = re.findall("^To replay a script: (.*) failures/[a-z-]+.txt$", report, re.MULTILINE)
+    together = failing_run(tmp_path, *shlex.split(command)[2:], *(shlex.split(path)[0] for path, _ in listed))
+    for path, explanation in listed:
+        assert explanation in together
+        *_, script = argv = shlex.split(f"{command} --shrink-time=0 {path}")
+        done = forking.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+        assert (done.returncode, done.stdout.splitlines()[1]) == (1, explanation)
+        assert explanation in html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))

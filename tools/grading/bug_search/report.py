@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from base.system.display import printable
+from tools.grading.bug_search.runner import Trial
 from tools.grading.bug_search.search import STDIN_HINT, Finding
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
+from tools.grading.running.program import RunResult
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
@@ -25,8 +27,7 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     violation, (case, run, _) = finding.violation, finding.trial
     frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.kind.headline}{frequency}{location}"
-    message = printable(violation.message, 2000)
-    yield message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # the cause is known
+    yield _explanation(violation, run)
     if run.hint not in violation.message:
         yield run.hint
     if finding.repetitions > 1 and not finding.reproduced:
@@ -49,6 +50,18 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     if finding.out_of_time:
         yield ""
         yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
+
+
+def summarize(trial: Trial, name: str) -> Iterator[str]:
+    """Yield the *name* of a failed test, and explain its first violation of each kind."""
+    yield printable(name, 500)
+    for violation in filter(None, map(trial.violation, dict.fromkeys(found.kind for found in trial.mark.violations))):
+        yield f"  {violation.kind.headline}: {_explanation(violation, trial.run)}"
+
+
+def _explanation(violation: RunViolation, run: RunResult) -> str:
+    message = printable(violation.message, 2000)
+    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # the cause is known
 
 
 def _script(finding: Finding) -> Iterator[str]:
