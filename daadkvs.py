@@ -494,6 +494,7 @@ class Outcomes(NamedTuple):
     """The full result of `daadkvs outcomes --json`, including schedules and errors."""
     script: bytes
     deaths: int
+    limit: int
 
     def allows(self, stdout: Text) -> bool | None:
         """Check whether the script can print this, even if the list is incomplete. Raises DaadkvsError.
@@ -505,6 +506,20 @@ class Outcomes(NamedTuple):
             return output in self.stdouts
         verdict: bool | None = _analyse(output + self.script, f"--search={len(output)}", f"--deaths={self.deaths}")
         return verdict
+
+    def script_for(self, stdout: Text) -> bytes:
+        """Return the script with the `gossip` and `killServer` lines that make it print one of `stdouts`.
+
+        Raises DaadkvsError if that output is not listed, or no script can force it.
+        """
+        listed = [_to_bytes(output["stdout"]) for output in self.json["outputs"]]
+        if (wanted := _to_bytes(stdout)) not in listed:
+            raise DaadkvsError("this is not one of the listed outputs")
+        options = f"--script={listed.index(wanted) + 1}", f"--limit={self.limit}", f"--deaths={self.deaths}"
+        result = _run_tool("outcomes.py", *options, "-", stdin=self.script)
+        if result.returncode:
+            raise DaadkvsError(_failure_reason("outcomes", result.returncode, result.stderr))
+        return result.stdout
 
 
 def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
@@ -530,6 +545,7 @@ def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
         json=analysis,
         script=script,
         deaths=deaths,
+        limit=limit,
     )
 
 

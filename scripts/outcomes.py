@@ -4,6 +4,7 @@
 scripts/outcomes.py SCRIPT                     as text; - is standard input
 scripts/outcomes.py --report page.html SCRIPT  also as an HTML page that works offline
 scripts/outcomes.py --deaths 1 SCRIPT          also let any one server crash between two commands
+scripts/outcomes.py --script 2 SCRIPT          print the script with the lines that force output 2
 scripts/outcomes.py --json SCRIPT              as JSON (see docs/outcomes.md)
 """
 
@@ -27,7 +28,8 @@ from typing import Any
 from base.formats.commands import UnsupportedCommandError
 from base.system.output_file import write_file
 from base.system.text import NotTextError, read_file, read_stream
-from checking.outcomes.analysis import LIMIT, outcomes, search_for_output
+from checking.outcomes.analysis import LIMIT, Outcomes, outcomes, search_for_output
+from checking.outcomes.forcing import UnforceableError, forcing_script
 from checking.outcomes.plan import check_line_count, make_plan
 from checking.outcomes.render import page, text, to_dict
 from control.console.command_line import API_VARIABLE
@@ -47,7 +49,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         program,
         "List every output that a script can have, with a gossip schedule that produces each.",
         "daadkvs outcomes 5-chain",
-        more="Exit status: 0 for one output, 1 for several or undecided, 2 if a file cannot be read or written.",
+        more="Exit status: 0 for one output, 1 for several or undecided, 2 if a file cannot be read or written. "
+        "With --script: 0 if a script was printed, and 1 if none can force that output.",
     )
     add = parser.add_argument
     add("script", type=script_path, metavar="SCRIPT", help="the script; - for standard input")
@@ -60,7 +63,15 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         metavar="N",
         help="show the first N outputs with their schedules (default: %(default)s)",
     )
-    add("--json", action="store_true", help="print one JSON object")
+    printed = parser.add_mutually_exclusive_group()
+    printed.add_argument("--json", action="store_true", help="print one JSON object")
+    printed.add_argument(
+        "--script",
+        dest="forced",
+        type=at_least(1),
+        metavar="N",
+        help="print the script with the gossip and killServer lines that make it print output N",
+    )
     add("--report", type=Path, metavar="FILE", help="also write an HTML report to FILE")
     if is_for_api := API_VARIABLE in os.environ:
         _die_with_caller()
@@ -95,6 +106,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         except OSError as error:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2
+    if arguments.forced is not None:
+        return _print_script(found, arguments.forced)
     if arguments.json:
         private_fields = _describe_syntax(script) if is_for_api and found.errors else {}
         with progress_if_slow(FINDING_SCHEDULES):
@@ -105,6 +118,21 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             lines = list(text(found, arguments.schedules))
         print(*lines, sep="\n")
     return 0 if found.is_always_the_same else 1
+
+
+def _print_script(found: Outcomes, number: int) -> int:
+    """Print the script that forces an output, and return the exit status."""
+    if number > len(found.outcomes):
+        print(f"error: there is no output {number}; the list ends with output {len(found.outcomes)}", file=sys.stderr)
+        return 2
+    try:
+        with progress_if_slow(FINDING_SCHEDULES):
+            script = forcing_script(found, found.outcomes[number - 1])
+    except UnforceableError as error:
+        print(f"error: output {number}: {error}", file=sys.stderr)
+        return 1
+    sys.stdout.buffer.write(script)
+    return 0
 
 
 def _die_with_caller() -> None:

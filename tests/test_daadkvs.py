@@ -189,6 +189,9 @@ def test_outcomes() -> None:
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k \xff\nget 6 k\n"
     assert daadkvs.outcomes(script).stdouts == {b"k:\xff\n", b"k:ERR_KEY\n"}
     assert daadkvs.outcomes(script, deaths=1).allows(b"")
+    assert daadkvs.outcomes(script).script_for(b"k:\xff\n") == script.replace(b"get", b"gossip 0 1\nget")
+    with pytest.raises(DaadkvsError, match="needs an exchange that is delayed"):
+        daadkvs.outcomes(script.replace(b"get", b"put 5 k w\nget 6 k\nget")).script_for(b"k:ERR_KEY\nk:\xff\n")
     partial = daadkvs.outcomes(script, limit=1)
     assert not partial.is_complete
     assert [partial.allows(b"k:%s\n" % value) for value in (b"\xff", b"ERR_KEY", b"other")] == [True, True, False]

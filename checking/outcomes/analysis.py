@@ -15,7 +15,7 @@ from typing import NamedTuple
 from checking.outcomes.knowledge import Chain
 from checking.outcomes.plan import Death, Plan, possible_deaths
 from checking.outcomes.scenario import LineAnswers, Scenario
-from checking.outcomes.schedules import shorten
+from checking.outcomes.schedules import Schedule, shorten
 from checking.outcomes.search import STEPS
 from checking.outcomes.walk import can_print, find_outputs
 
@@ -39,7 +39,7 @@ class Outcome(NamedTuple):
         """What the script does, given the crashes."""
         return self.scenario.plan
 
-    def schedule(self) -> Chain:
+    def schedule(self) -> Schedule:
         """Return a short schedule of exchanges for this output. Less effort is spent on an example."""
         return shorten(self.scenario, self.stdout, self.exchanges, is_example=self.is_example)
 

@@ -223,6 +223,10 @@ class Projection:
         """Return the time of a server's first put after *time*, or infinity."""
         return _first_after(self._times_at_server.get(server, ()), time)
 
+    def put_times(self, start: int, end: int) -> Sequence[int]:
+        """Return the times of the puts between two times."""
+        return self._times[bisect_right(self._times, start) : bisect_left(self._times, end)]
+
     def first_time(self, puts: int) -> int:
         """Return the time of the oldest put of a set."""
         return self._times[(puts & -puts).bit_length() - 1]

@@ -46,6 +46,10 @@ class Network:
         index = bisect_right(self._breaks, time)
         return self._breaks[index] if index < len(self._breaks) else math.inf
 
+    def breaks(self, start: int, end: int) -> list[int]:
+        """Return the times between two others at which any link breaks."""
+        return self._breaks[bisect_right(self._breaks, start) : bisect_left(self._breaks, end)]
+
     def last_stabilize(self, time: int) -> int:
         """Return the time of the last stabilize up to *time*, or 0."""
         count = bisect_right(self._stabilizes, time)

@@ -13,6 +13,7 @@ from base.formats.omissions import more
 from base.system.display import printable
 from base.system.text import clean, to_text
 from checking.outcomes.analysis import Outcome, Outcomes
+from checking.outcomes.forcing import UnforceableError, added_lines, original_lines
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import GAP, Plan
 from checking.outcomes.scenario import LineAnswers
@@ -98,7 +99,7 @@ def answers_text(answers: LineAnswers) -> str:
 def schedule_of(outcome: Outcome) -> list[str]:
     """Describe the crashes and exchanges that produce an output."""
     deaths = [(f"server {death.server} dies just before line {death.line}") for death in outcome.deaths]
-    return [*deaths, *(_exchange(outcome.plan, exchange) for exchange in outcome.schedule())]
+    return [*deaths, *(_exchange(outcome.plan, exchange) for exchange in outcome.schedule().exchanges)]
 
 
 def _exchange(plan: Plan, exchange: ScheduledExchange) -> str:
@@ -178,8 +179,13 @@ def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
     }
     if is_shown:
         schedule = outcome.schedule()
-        fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule]
-        printed = outcome.scenario.run(schedule)
+        fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule.exchanges]
+        try:
+            added = sorted(added_lines(outcome, schedule).items())
+            fields["added"] = [{"before_line": line, "text": text} for line, text in added]
+        except UnforceableError as error:
+            fields["unforceable"] = str(error)
+        printed = outcome.scenario.run(schedule.exchanges)
         fields["printed"] = [{"line": line, "text": to_text(b"".join(lines))} for line, lines in printed]
         fields["errors"] = _errors_to_list(outcome.plan.errors)
     return fields
@@ -202,6 +208,7 @@ def page(found: Outcomes, shown: int, title: str) -> str:
     """Render a self-contained HTML page with the script, each line's possible answers, and the schedules."""
     script = [_decoded(line) for line in clean(found.script).split(b"\n")[:-1]]
     fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown), "crashes": found.deaths}
+    fields["bytes"] = [line.decode("latin-1") for line in original_lines(found)]
     data = json.dumps(fields, ensure_ascii=True, separators=(",", ":")).replace("<", "\\u003c")
     summary = html.escape(qualified_heading(found))
     substitutions = {"{{title}}": html.escape(title), "{{summary}}": summary, "{{data}}": data}

@@ -44,6 +44,7 @@ from functools import partial
 from itertools import chain
 from typing import NamedTuple
 
+from checking.outcomes.instant_paths import InstantPathFinder, serialize_times
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Projection, after_newest, normalize_times
 from checking.outcomes.network import Network
 from checking.outcomes.paths import PathFinder
@@ -156,11 +157,13 @@ class OutcomeSearch:
         keep_past: bool = False,
         max_exchanges: float = math.inf,
         with_surplus: bool = False,
+        is_instant: bool = False,
     ) -> None:
         """Create a search that tracks the (client, key) pairs in *sessions*.
 
         With *keep_past*, states keep the exchanges of earlier epochs. States with more than *max_exchanges* are
-        dropped. *with_surplus* is passed to `PathFinder`.
+        dropped. *with_surplus* is passed to `PathFinder`. With *is_instant*, only exchanges that a script can force
+        are tried.
         """
         self._network = network
         self._projection = projection
@@ -169,6 +172,7 @@ class OutcomeSearch:
         self._keep_past = keep_past
         self._max_exchanges = max_exchanges
         self._with_surplus = with_surplus
+        self._is_instant = is_instant
 
     # -- steps without output ----------------------------------------------------------------------------
 
@@ -257,23 +261,28 @@ class OutcomeSearch:
         """Yield each way to deliver some of the puts *wanted*, with the observation that the newer ones are missing."""
         if not wanted or not self._projection.gossip:
             return
-        paths = PathFinder(
-            self._network,
-            self._projection,
-            run.knowledge,
-            partial(self._with_path, run.state, time),
-            self.budget.spend,
-            longest=self._max_exchanges - run.state.size,
-            with_surplus=self._with_surplus,
-        )
         survivors: set[int] = set()
         barrier = self._unobserved_barrier(run.state, server, time)
-        for state, knowledge in paths.to(server, time, wanted):
+        for state, knowledge in self._path_finder(run, time).to(server, time, wanted):
             if barrier and all(exchange.sent < barrier for exchange in state.exchanges):
                 if (survived := knowledge.at(server, barrier)) in survivors:
                     continue
                 survivors.add(survived)
             yield _Run(state.limited(server, time, after_newest(wanted, knowledge.at(server, time))), knowledge)
+
+    def _path_finder(self, run: _Run, time: int) -> PathFinder[_Run] | InstantPathFinder[_Run]:
+        attempt = partial(self._with_path, run.state, time)
+        if self._is_instant:
+            return InstantPathFinder(self._network, self._projection, run.knowledge, attempt, run.state.exchanges)
+        return PathFinder(
+            self._network,
+            self._projection,
+            run.knowledge,
+            attempt,
+            self.budget.spend,
+            longest=self._max_exchanges - run.state.size,
+            with_surplus=self._with_surplus,
+        )
 
     def _unobserved_barrier(self, state: SearchState, server: int, time: int) -> int:
         """Return the time of an earlier barrier of this epoch that includes *server* and precedes all limits, or 0.
@@ -287,7 +296,7 @@ class OutcomeSearch:
 
     def _with_path(self, state: SearchState, time: int, path: Chain) -> _Run | None:
         """Add a path to a state. Return None if that contradicts an observation."""
-        exchanges = normalize_times((*state.exchanges, *path))
+        exchanges = (serialize_times if self._is_instant else normalize_times)((*state.exchanges, *path))
         run = self._run(SearchState(exchanges, state.limits, state.seen, state.past), time)
         return run if _is_consistent(run, path[0].received) else None
 

@@ -61,15 +61,24 @@ def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
 
 def can_print(scenario: Scenario, stdout: bytes, steps: int) -> bool | None:
     """Search for one output. Return None if that is inconclusive, because the *steps* have run out."""
-    walk = _Walk(scenario, Budget(steps), stdout)
     try:
-        while step := walk.run_to_open_step():
-            walk.follow(step)
+        return find_any_schedule(scenario, stdout, steps) is not None
     except BudgetExhaustedError:
         return None
-    if stdout in walk.outputs():
-        return True
-    return None if walk.is_greedy else False
+
+
+def find_any_schedule(scenario: Scenario, stdout: bytes, steps: int, is_instant: bool = False) -> Chain | None:
+    """Return a schedule for an output, if there is one. Raises BudgetExhaustedError if the search is inconclusive.
+
+    With *is_instant*, it has only exchanges that a script can force.
+    """
+    walk = _Walk(scenario, Budget(steps), stdout, is_instant=is_instant)
+    while step := walk.run_to_open_step():
+        walk.follow(step)
+    state = walk.outputs().get(stdout)
+    if state is None and walk.is_greedy:
+        raise BudgetExhaustedError
+    return None if state is None else state.schedule
 
 
 def find_schedule(scenario: Scenario, stdout: bytes, budget: Budget, max_exchanges: int) -> Chain | None:
@@ -89,7 +98,12 @@ class _Walk:
     """
 
     def __init__(
-        self, scenario: Scenario, budget: Budget, wanted: bytes | None = None, max_exchanges: float = math.inf
+        self,
+        scenario: Scenario,
+        budget: Budget,
+        wanted: bytes | None = None,
+        max_exchanges: float = math.inf,
+        is_instant: bool = False,
     ) -> None:
         self.is_greedy = False
         """Whether `follow` has dropped states. The walk can then still find an output, but can't rule it out."""
@@ -109,6 +123,7 @@ class _Walk:
             keep_past=True,
             max_exchanges=max_exchanges,
             with_surplus=max_exchanges < math.inf,
+            is_instant=is_instant,
         )
 
     # -- transitions ---------------------------------------------------------------------------------------

@@ -39,6 +39,11 @@ def every_output(script: str, deaths: int = 0) -> set[bytes]:
     return set(_outputs(lines, deaths))
 
 
+def every_forceable_output(script: str) -> set[bytes]:
+    """Return the outputs that need no delay and no exchange during a get. Raises TooManyStatesError."""
+    return _InstantEnumerator([line.split(maxsplit=3) for line in script.splitlines()]).run()
+
+
 def every_output_of_any_order(script: str) -> set[bytes]:
     """Return all possible outputs if any of several concurrent puts may win."""
     lines = [line.split(maxsplit=3) for line in script.splitlines()]
@@ -95,6 +100,9 @@ class _Enumerator:
                         frontier.append(after)
             if len(self._states) > MAX_STATES:
                 raise TooManyStatesError
+
+    def _exchange_during_get(self) -> None:
+        self._exchange()
 
     def _holds(self, state: State, server: int, store: Store) -> State:
         """Return the state in which a server holds *store* and has sent it to its neighbours."""
@@ -162,7 +170,7 @@ class _Enumerator:
             return
         answered: set[State] = set()
         for server in servers:
-            self._exchange()
+            self._exchange_during_get()
             behind = set()
             for state in self._states:
                 version = dict(state.stores)[server][index]
@@ -191,6 +199,18 @@ class _Enumerator:
             ]
             after.add(state._replace(printed=state.printed + b"".join(lines)))
         self._states = after
+
+
+class _InstantEnumerator(_Enumerator):
+    """Only a neighbour's current store can arrive, and only between two commands."""
+
+    def _holds(self, state: State, server: int, store: Store) -> State:
+        stores = {**dict(state.stores), server: store}
+        in_flight = frozenset((source, target, stores[source]) for source, target in self._topology.channels)
+        return state._replace(stores=tuple(sorted(stores.items())), in_flight=in_flight)
+
+    def _exchange_during_get(self) -> None:
+        pass
 
 
 # -- scripts ---------------------------------------------------------------------------------------------------
@@ -235,3 +255,14 @@ def tiny_script(rng: Random, gossip_rate: float = 0) -> str:
         if gossip_rate and rng.random() < gossip_rate:
             lines.append("gossip {} {}".format(*rng.sample(range(servers), 2)))
     return "\n".join(lines) + "\n"
+
+
+def shift_ids(script: str, by: int) -> str:
+    """Add *by* to every id in a script."""
+
+    def shifted(line: str) -> str:
+        ids = 1 if line.startswith(("put", "get")) else 2
+        word, *args = line.split()
+        return " ".join([word, *(str(int(one) + by) for one in args[:ids]), *args[ids:]])
+
+    return "".join(f"{shifted(line)}\n" for line in script.splitlines())

@@ -14,7 +14,7 @@ from itertools import combinations
 from random import Random
 
 import pytest
-from support.brute_force_outcomes import TooManyStatesError, every_output, tiny_script
+from support.brute_force_outcomes import TooManyStatesError, every_output, shift_ids, tiny_script
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import schedule_of, text
@@ -29,17 +29,6 @@ TINY_SCRIPTS_PER_SEED = 25
 
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
-
-
-def shift_ids(script: str, by: int) -> str:
-    """Add *by* to every id in a script."""
-
-    def shifted(line: str) -> str:
-        ids = 1 if line.startswith(("put", "get")) else 2
-        word, *args = line.split()
-        return " ".join([word, *(str(int(one) + by) for one in args[:ids]), *args[ids:]])
-
-    return "".join(f"{shifted(line)}\n" for line in script.splitlines())
 
 
 def medium_script(rng: Random) -> str:

@@ -75,7 +75,7 @@ def assert_is_true(found):
     """Check the examples with the real protocol code, and the summary against the lines."""
     assert found.is_exact and 1 <= len(found.outcomes) <= found.at_least
     for outcome in found.outcomes:
-        for schedule in (outcome.exchanges, outcome.schedule()):
+        for schedule in (outcome.exchanges, outcome.schedule().exchanges):
             assert b"".join(play(outcome.plan, schedule).values()) == outcome.stdout
         assert found.allows(outcome.stdout)
     if any(answers.depends for answers in found.lines):

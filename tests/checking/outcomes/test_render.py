@@ -116,6 +116,24 @@ def test_html_page(chromium: Any, tmp_path: Path) -> None:
         assert "unknown command: jump" in shown.inner_text("tr.error")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("browser", ["chromium", "firefox"])
+def test_page_offers_the_script_of_each_output(browser: str, request: Any, tmp_path: Path) -> None:
+    script = PAIR.encode() + b"put 5 k \xff\nget 5 k\nput 5 k blue\nget 6 k\nget 6 k\n"
+    found = outcomes(script)
+    numbers = {outcome.stdout: number for number, outcome in enumerate(found.outcomes, 1)}
+    early, delayed = numbers[b"k:\xff\nk:\xff\nk:blue\n"], numbers[b"k:\xff\nk:ERR_KEY\nk:\xff\n"]
+    (path := tmp_path / "page.html").write_text(page(found, 20, "title"), "utf-8")
+    with opened(request.getfixturevalue(browser), path) as shown:
+        assert shown.locator("tr:has-text('get 5 k') .answers").count() == 1, "a line with one answer shows it"
+        shown.click(f"button:has-text('output {early}')")
+        fetch = "async link => [...new Uint8Array(await (await fetch(link.href)).arrayBuffer())]"
+        offered = bytes(shown.locator(f"a[download='output-{early}.txt']").evaluate(fetch))
+        assert offered == call("--script", str(early), "-", script=script).stdout != script
+        shown.click(f"button:has-text('output {delayed}')")
+        assert shown.inner_text("#forcing").startswith(f"No script for output {delayed}: it needs an exchange")
+
+
 MANY = PAIR + "".join(f"put 5 k{number} v\nget 6 k{number}\n" for number in range(4))
 """It has 16 outputs."""
 

@@ -8,6 +8,7 @@ import pytest
 from support.brute_force_outcomes import tiny_script
 
 from checking.outcomes.analysis import outcomes
+from checking.outcomes.instant_paths import is_instant
 from checking.outcomes.schedules import play
 
 
@@ -20,9 +21,10 @@ def test_schedules_reproduce_outputs(seed: int) -> None:
         for deaths in (0, 1):
             for outcome in outcomes(script.encode(), deaths=deaths).outcomes:
                 assert b"".join(play(outcome.plan, outcome.exchanges).values()) == outcome.stdout, script
-                schedule = outcome.schedule()
+                schedule = outcome.schedule().exchanges
                 assert b"".join(play(outcome.plan, schedule).values()) == outcome.stdout, script
-                assert len(schedule) <= len(outcome.exchanges)
+                is_forced = all(is_instant(outcome.plan, exchange) for exchange in schedule)
+                assert is_forced or len(schedule) <= len(outcome.exchanges)
                 played += 1
     assert played > 10
 
@@ -33,5 +35,7 @@ def test_schedule_is_shortened_without_a_search(monkeypatch) -> None:
     scripts = [tiny_script(Random(f"replay {number}")) for number in range(10)]
     found = [outcome for script in scripts for outcome in outcomes(script.encode()).outcomes]
     for outcome in found:
-        assert b"".join(play(outcome.plan, outcome.schedule()).values()) == outcome.stdout
-    assert sum(len(outcome.schedule()) for outcome in found) < sum(len(outcome.exchanges) for outcome in found)
+        assert b"".join(play(outcome.plan, outcome.schedule().exchanges).values()) == outcome.stdout
+    assert sum(len(outcome.schedule().exchanges) for outcome in found) < sum(
+        len(outcome.exchanges) for outcome in found
+    )
