@@ -10,6 +10,7 @@ tests/
 from __future__ import annotations
 
 import errno
+import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
 from base.formats.commands import STANDARD_NAMES, Command, UnsupportedCommandError
+from base.system.output_file import write_file
 from base.system.text import NotTextError, TooLargeError, clean, read_file
 from checking.outcomes.plan import make_plan
 from control.language.grammar import CommandError, parse
@@ -329,8 +331,9 @@ def write_template(folder: Path) -> Path:
     path = next((path for path in _entries(folder) if path.name.lower() == FILE), folder / FILE)
     text = template(normalize_name(script.stem) for script in _find_files(folder).outputs)
     try:
-        with path.open("x", encoding="utf-8") as file:
-            file.write(text)
+        if os.path.lexists(path):
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST))
+        write_file(path, text.encode())
     except OSError as error:
         raise SuiteError(f"{path}: {error.strerror}") from error
     return path
