@@ -4,8 +4,12 @@ suite, case, settings, header    read the tests
 script_rules, network, pitfalls  what a script may assume of any implementation
 output, patterns, crashes        parse stdout, and interpret the end of a run
 expected, allowed, matching      with `check = "outputs"`: compute the correct outputs, and align a run with them
+diagnosis                        with `check = "outputs"`: ties, extra lines and the bugs behind wrong answers
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
 divisions                        where the answers in an output can end, and where a person would see them end
+fewest_faults, steps             which reading of a wrong output explains it best
+format_faults                    the messages about missing, extra and malformed answers
+excerpts                         which lines of a long script bear on a fault
 blame                            which of several contradicting answers are marked wrong
 shared_checkers                  lets the many ways to divide a run share their work
 guarantees, spread, write_order  the guarantee checker

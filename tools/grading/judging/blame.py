@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterator, Mapping
-from typing import NamedTuple
 
 from tools.grading.judging.case import Case
-from tools.grading.judging.guarantees import ERR_KEY, Access, RunViolation, disagreement
+from tools.grading.judging.guarantees import ERR_KEY, Access, GuaranteeChecker, RunViolation, disagreement
 from tools.grading.judging.shared_checkers import Answer, Checkpoint
 from tools.grading.judging.spread import Agreement
 
@@ -19,26 +18,27 @@ Violations = dict[tuple[int, bytes], RunViolation]
 """By script line and key."""
 
 
-class _Checked(NamedTuple):
-    """One key of an answer."""
-
-    read: Access
-    violation: RunViolation | None
-    agreement: Agreement | None
-    """The servers that had to give the same answer."""
+def check_answers(case: Case, answers: Mapping[int, Answer]) -> Violations:
+    """Return the violations in answers whose script lines are known."""
+    checkpoint = Checkpoint(case)
+    return {
+        (line, key): violation
+        for line, answer in answers.items()
+        for key, violation in checkpoint.advance(case, answers, line).check(line, case.commands[line], answer).items()
+    }
 
 
 def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -> list[RunViolation]:
     """Revise the violations that a checker *found* in these answers, so that none is blamed for another's fault."""
     groups: dict[tuple[Agreement, bytes], list[Access]] = {}
-    for read, _, agreement in _check_keys(case, answers, {key for _, key in found}, ()):
-        if agreement:
+    for read, checker in _follow_keys(case, answers, {key for _, key in found}, ()):
+        if agreement := checker.agreement_on(read):
             groups.setdefault((agreement, read.key), []).append(read)
     disputes = {subject: reads for subject, reads in groups.items() if len({read.value for read in reads}) > 1}
     keys = {key for _, key in disputes}
-    checked = _check_keys(case, answers, keys, {read for reads in disputes.values() for read in reads})
+    again = _follow_keys(case, answers, keys, {read for reads in disputes.values() for read in reads})
     revised = {(line, key): violation for (line, key), violation in found.items() if key not in keys}
-    revised |= {(read.line, read.key): violation for read, violation, _ in checked if violation}
+    revised |= {(read.line, read.key): violation for read, checker in again if (violation := checker.check_read(read))}
     shared = dict(_share_blame(case, answers, revised))
     for (agreement, key), reads in disputes.items():
         for read, other in _outvoted([read for read in reads if (read.line, key) not in revised]):
@@ -47,10 +47,10 @@ def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -
     return [violation for part in (revised, shared) for _, violation in sorted(part.items())]
 
 
-def _check_keys(
+def _follow_keys(
     case: Case, answers: Mapping[int, Answer], keys: Collection[bytes], doubtful: Container[Access]
-) -> Iterator[_Checked]:
-    """Check what the answers say about some keys, and learn nothing from the *doubtful* ones."""
+) -> Iterator[tuple[Access, GuaranteeChecker]]:
+    """Yield each read of some keys with a checker that knows the earlier ones, except those that are *doubtful*."""
     checkpoint = Checkpoint(case)
     for line in sorted(answers) if keys else ():
         command, checker = case.commands[line], checkpoint.advance(case, {}, line)
@@ -58,7 +58,7 @@ def _check_keys(
         reads = [
             Access(line, command.standard_name, command.ids[0], key, answers[line].get(key, ERR_KEY)) for key in shown
         ]
-        yield from [_Checked(read, checker.check_read(read), checker.agreement_on(read)) for read in reads]
+        yield from ((read, checker) for read in reads)
         checker.apply_reads(command, [read for read in reads if read not in doubtful])
         checkpoint.next_line = line + 1
 
@@ -90,4 +90,9 @@ def _share_blame(
         lines = [line for line in lines if (line, key) not in violations]
         for line in lines if len(lines) <= len(later) else ():
             message = f"This answer and that to line {later[0].line} can't both be correct. {later[0].message}"
-            yield (line, key), RunViolation(later[0].kind, line, message, later[0].line)
+            yield (
+                (line, key),
+                later[0]._replace(
+                    line=line, message=message, contradicts=later[0].line, evidence=(*later[0].evidence, later[0].line)
+                ),
+            )

@@ -55,6 +55,11 @@ class Divisions:
         self.entries = [(key or self._only_key_with(value), value) for key, value in self.pairs]  # as part of a store
         self._limits = self._find_store_limits()
         self.ends, self.furthest = self._find_ends(self._limits)  # of the divisions that get furthest
+        self.is_well_formed = (len(self.ends), self.furthest) == (len(case.questions), len(self.pairs))
+
+    def is_error(self, value: bytes) -> bool:
+        """Check for ERR_KEY or ERR_DEP, unless the script puts that very text."""
+        return value in ERRORS and value not in self._keys_with
 
     def answer(self, line: int, start: int, end: int) -> Answer:
         """Return the answer in a span. A bare value that could belong to several keys has the empty key."""
@@ -71,12 +76,31 @@ class Divisions:
         first, last = self._reach(line, start, self._limits)
         return ends[bisect_left(ends, first) : bisect_right(ends, last)]
 
-    def natural(self) -> tuple[Ends, bool]:
-        """Return the divisions that a person would see, and whether all their stores are sorted.
+    @property
+    def natural_ends(self) -> Ends:
+        """The divisions that a person would see."""
+        return self._natural[0]
+
+    @cached_property
+    def sorts_stores(self) -> bool:
+        """Whether the program evidently sorts its stores.
+
+        Two sorted stores in a row that share several keys can't be two parts of an unsorted one.
+        """
+        ends, is_sorted = self._natural
+        stores = [dict(self.entries[starts[-1] : stops[-1]]).keys() for _, starts, stops in _steps(ends)]
+        stores = [keys for keys in stores if len(keys) > 1]
+        return is_sorted and any(len(one & other) > 1 for one, other in pairwise(stores))
+
+    @cached_property
+    def _natural(self) -> tuple[Ends, bool]:
+        """The divisions that a person would see, and whether all their stores are sorted.
 
         They have sorted stores if the format allows it, then the fewest faults, and then stores that end only where the
         keys start over.
         """
+        if all(len(ends) == 1 for ends in self.ends.values()):
+            return self.ends, False  # There is no choice, so the order doesn't matter.
         limits = self._find_store_limits(is_sorted=True)
         ends, furthest = self._find_ends(limits)
         is_sorted = (len(ends), furthest) == (len(self.ends), self.furthest)
@@ -115,7 +139,7 @@ class Divisions:
         next_key = b""
         for position in reversed(range(len(self.entries))):
             key, value = self.entries[position]
-            if value in ERRORS and value not in self._keys_with:
+            if self.is_error(value):
                 limit = position
             elif is_sorted and next_key and key > next_key:
                 limit = position + 1

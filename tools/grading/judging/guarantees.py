@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
+from copy import copy
 from enum import Enum
 from typing import NamedTuple, assert_never
 
@@ -28,6 +29,9 @@ ERR_KEY, ERR_DEP = ERRORS
 
 UNKNOWN_DATA_HINT = "did the program alter what was put, or is a server or a data file left over from an earlier run?"
 
+TIE = "The output doesn't show"
+"""The start of each sentence that gives equally good explanations."""
+
 
 class Kind(Enum):
     """A kind of failure. Most are named after the guarantee that is violated."""
@@ -36,6 +40,7 @@ class Kind(Enum):
     HANG = "Hang"
     FORMAT = "Wrong output format"
     UNEXPECTED = "Unexpected output"
+    UNCLEAR = "Several possible faults"
     VALIDITY = "Validity"
     ISOLATION = "Partition Isolation"
     READ_YOUR_WRITES = "Read Your Writes"
@@ -49,8 +54,8 @@ class Kind(Enum):
     @property
     def headline(self) -> str:
         """The title of a report."""
-        is_guarantee = self not in (Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.MISSING_ERR_DEP)
-        return f"{self.value} violated" if is_guarantee else self.value
+        others = Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.UNCLEAR, Kind.MISSING_ERR_DEP
+        return self.value if self in others else f"{self.value} violated"
 
 
 class RunViolation(NamedTuple):
@@ -66,6 +71,15 @@ class RunViolation(NamedTuple):
     """If the run as a whole is at fault, the first line without an answer."""
     output_line: int = 0
     """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
+    lines: tuple[int, ...] = ()
+    """If `line` is 0, the script lines that the message is about."""
+    evidence: tuple[int, ...] = ()
+    """The other script lines that the message cites, and the puts of the value that was read."""
+
+    @property
+    def at_fault(self) -> tuple[int, ...]:
+        """The script lines whose answers are, or may be, wrong or missing."""
+        return tuple(sorted({self.line, self.unanswered, *self.lines} - {0}))
 
 
 class Access(NamedTuple):
@@ -77,9 +91,6 @@ class Access(NamedTuple):
     key: bytes
     value: bytes
     """ERR_KEY if a store doesn't have the key."""
-
-    def __deepcopy__(self, _: object) -> Access:
-        return self  # It is immutable, and most of what a checker holds.
 
     def __str__(self) -> str:
         key, value = printable(self.key), printable(self.value)
@@ -106,13 +117,24 @@ class GuaranteeChecker:
         self._puts: list[Access] = []  # by write number
         self._predecessors: dict[int, Access] = {}  # by write: what its client had last seen of the key
         self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
-        self._writes_of: dict[tuple[bytes, bytes], list[int]] = {}  # by key and value
+        self._writes_of: dict[tuple[bytes, bytes], tuple[int, ...]] = {}  # by key and value
         self._values: set[bytes] = set()  # of all keys
         self._sessions: dict[tuple[int, bytes], tuple[int, Access]] = {}  # a client's latest write or read of a key
         self._cached: dict[tuple[int, bytes], bytes | None] = {}  # by client and key; None if it could be any value
         self._dependencies: defaultdict[int, int] = defaultdict(int)  # what each client may require of a server
         self._agreed: dict[tuple[Agreement, bytes], Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
+
+    def copy(self) -> GuaranteeChecker:
+        """Return a checker that knows the same, and learns independently."""
+        twin = copy(self)
+        twin._spread, twin._order = self._spread.copy(), self._order.copy()
+        twin._puts, twin._predecessors = self._puts.copy(), self._predecessors.copy()
+        twin._writes_to, twin._writes_of = self._writes_to.copy(), self._writes_of.copy()
+        twin._values, twin._stabilize_lines = self._values.copy(), self._stabilize_lines.copy()
+        twin._sessions, twin._cached = self._sessions.copy(), self._cached.copy()
+        twin._dependencies, twin._agreed = self._dependencies.copy(), self._agreed.copy()
+        return twin
 
     @property
     def keys(self) -> Collection[bytes]:
@@ -193,7 +215,7 @@ class GuaranteeChecker:
         self._puts.append(put)
         self._values.add(put.value)
         self._writes_to[put.key] |= 1 << write
-        self._writes_of.setdefault((put.key, put.value), []).append(write)
+        self._writes_of[put.key, put.value] = (*self._writes_of.get((put.key, put.value), ()), write)
         self._spread.put(put.line, put.node, write)
         if (put.node, put.key) in self._sessions:
             _, self._predecessors[write] = self._sessions[put.node, put.key]
@@ -245,8 +267,14 @@ class GuaranteeChecker:
             sentence = capital(f"{read}, but no earlier put wrote that value to that key")
             ending = "." if read.value in self._values else f"; {UNKNOWN_DATA_HINT}"
             return RunViolation(Kind.VALIDITY, read.line, sentence + ending)
-        violations = [self._rule_out(read, write) for write in writes]
-        return violations[-1] if all(violations) else None
+        violations = [violation for write in reversed(writes) if (violation := self._rule_out(read, write))]
+        if len(violations) < len(writes):
+            return None
+        # If some put of this value was within reach, nothing needs to have leaked.
+        violation = min(violations, key=lambda violation: violation.kind is Kind.ISOLATION)
+        if violation.kind is Kind.ISOLATION:
+            return violation
+        return violation._replace(evidence=(*violation.evidence, *(self._puts[write].line for write in writes)))
 
     def _check_refusal(self, read: Access) -> RunViolation | None:
         if self._may_refuse(read):
@@ -256,7 +284,7 @@ class GuaranteeChecker:
             return _violation(Kind.AVAILABILITY, read, f"{read}, although it had not written or read any value")
         since = max(self._spread.certain_since(servers, write) for write in bits(dependencies))
         reason = f"after line {since} {_name(servers)} must have every write that the client could depend on"
-        return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}")
+        return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}", since)
 
     def _rule_out(self, read: Access, write: int | None) -> RunViolation | None:
         """Return the reason why a read can't have returned this write (None for no value), if there is one."""
@@ -275,10 +303,11 @@ class GuaranteeChecker:
         if write is None and not (self._check_agreement(read) or self._check_stored(read, None, newer)):
             advice = "The client depends on a write that its server is missing, so print ERR_DEP here"
             sentence = f"{earlier}, then got ERR_KEY in line {read.line}. {advice}"
-            return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence)
+            return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence, earlier.line)
         kind, verb = (Kind.READ_YOUR_WRITES, "read ") if earlier.command == "put" else (Kind.MONOTONIC_READS, "")
         result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
-        return self._out_of_order(kind, read, f"{earlier}, then {result} in line {read.line}", write, latest)
+        sentence = f"{earlier}, then {result} in line {read.line}"
+        return self._out_of_order(kind, read, sentence, write, latest, earlier.line)
 
     def _check_reach(self, read: Access, write: int | None) -> RunViolation | None:
         servers = self._servers(read)
@@ -289,7 +318,7 @@ class GuaranteeChecker:
         if self._cached.get((read.node, read.key)) == read.value:
             reason += ", or came from a client cache, which is not allowed here"
         origin = f"that value, written in line {self._puts[write].line},"
-        return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}")
+        return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}", self._puts[write].line, line or 0)
 
     def _check_agreement(self, read: Access) -> RunViolation | None:
         agreement = self._agreement(read)
@@ -315,17 +344,22 @@ class GuaranteeChecker:
             kind, reason = Kind.RETENTION, f"{_name(servers)} had accepted {value}"
         else:
             kind, reason = Kind.RETENTION, f"line {since} showed that {_name(servers)} had {value}"
-        return self._out_of_order(kind, read, f"{read}, but {reason}", write, lost)
+        return self._out_of_order(kind, read, f"{read}, but {reason}", write, lost, put.line, max(since, killed))
 
-    def _out_of_order(self, kind: Kind, read: Access, sentence: str, older: int | None, newer: int) -> RunViolation:
+    def _out_of_order(
+        self, kind: Kind, read: Access, sentence: str, older: int | None, newer: int, *cited: int
+    ) -> RunViolation:
         """Report a read of a superseded write. Say why it is superseded, unless the same client wrote both."""
         if older is None or self._puts[older].node == self._puts[newer].node:
-            return _violation(kind, read, sentence)
+            return _violation(kind, read, sentence, *cited)
         winner, loser = (printable(self._puts[write].value) for write in (newer, older))
         line = self._order.established_in(older, newer)
         if line == self._puts[newer].line:
-            return _violation(kind, read, f"{sentence}; {self._predecessors[newer]} before writing {winner}")
-        violation = _violation(kind, read, f"{sentence}; line {line} implies that {winner} supersedes {loser}")
+            seen = self._predecessors[newer]
+            return _violation(kind, read, f"{sentence}; {seen} before writing {winner}", *cited, seen.line, line)
+        violation = _violation(
+            kind, read, f"{sentence}; line {line} implies that {winner} supersedes {loser}", *cited, line
+        )
         return violation._replace(contradicts=line)
 
 
@@ -333,11 +367,11 @@ def disagreement(agreement: Agreement, read: Access, other: Access) -> RunViolat
     """Blame a read for differing from another, although their servers had to agree."""
     first, second = sorted((read, other))
     message = f"After the stabilize in line {agreement.line}, {first}, but {second}."
-    return RunViolation(Kind.CONVERGENCE, read.line, message, other.line)
+    return RunViolation(Kind.CONVERGENCE, read.line, message, other.line, evidence=(agreement.line, other.line))
 
 
-def _violation(kind: Kind, read: Access, sentence: str) -> RunViolation:
-    return RunViolation(kind, read.line, f"{capital(sentence)}.")
+def _violation(kind: Kind, read: Access, sentence: str, *cited: int) -> RunViolation:
+    return RunViolation(kind, read.line, f"{capital(sentence)}.", evidence=tuple(sorted({*cited} - {0})))
 
 
 def _name(servers: set[int]) -> str:

@@ -4,29 +4,37 @@ from __future__ import annotations
 
 import unicodedata
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from base.system.display import printable
+from base.formats.omissions import more
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
+from tools.grading.judging.diagnosis import describe_extra_lines, find_bugs, rivals_of
 from tools.grading.judging.divisions import Divisions
-from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.matching import Matched, divide, lines_lost, match, spans_as_printed
+from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
+from tools.grading.judging.guarantees import TIE, Kind, RunViolation
+from tools.grading.judging.matching import (
+    Matched,
+    Span,
+    divide,
+    lines_lost,
+    match,
+    spans_as_printed,
+    spans_with_whole_stores,
+)
 from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
-from tools.grading.judging.readings import check_output
-from tools.grading.judging.verdict import check_run
+from tools.grading.judging.verdict import check_run, describe_last_answer
 from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
 
-MAX_KEPT_ANSWERS = 60
+MAX_KEPT_ANSWERS = MAX_SHORT_SCRIPT
 """How many answers a mark keeps for the diagram."""
 
 _MAX_KEPT_LENGTH = 2_000
@@ -34,12 +42,15 @@ _MAX_ALTERNATIVES = 3
 _MAX_SENTENCES = 6
 _MAX_UNMATCHED = 5
 _MAX_UNMATCHED_BYTES = 500
-_MAX_DIAGNOSES = 3
-_MAX_DIAGNOSED_LINES = 2_000
-_MAX_DIAGNOSED_ANSWERS = 5_000
+_MAX_TIES = 20
+_MAX_RESCORED = 200
+"""In a script with more questions, an answer that may be correct counts as correct in a tie."""
 _MAX_OUTPUT_BYTES = 20_000
 _MAX_DIVIDED_SIZE = 20_000_000
 """Lines of the script times lines of the output."""
+
+_Answers = tuple[tuple[int, str], ...]
+"""Script lines with their answers."""
 
 
 class Difference(NamedTuple):
@@ -57,6 +68,8 @@ class Difference(NamedTuple):
     """This and the next two fields count the items that the lists above leave out."""
     more_why: int = 0
     more_unmatched: int = 0
+    rivals: tuple[int, ...] = ()
+    """The script lines whose answers could just as well be the incomplete one."""
 
     @property
     def got_text(self) -> str:
@@ -93,8 +106,10 @@ class Mark(NamedTuple):
     """Whether it failed while it was starved of CPU."""
     advice: tuple[str, ...] = ()
     """The notes that are for the teacher, who alone can change the settings or the machine."""
-    answers: tuple[tuple[int, str], ...] = ()
+    answers: _Answers = ()
     """If some answers are wrong: the first answers, right or wrong, shortened and with their script lines."""
+    excerpt: _Answers = ()
+    """If the script is long: its lines that bear on the first fault, each with its shortened answer or ""."""
 
     @property
     def share(self) -> float:
@@ -145,7 +160,11 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     reasons: dict[int, list[str]] = {}
     for violation in violations:
         reasons.setdefault(violation.line, []).append(violation.message)
-    notes = reasons.pop(0, None) or notes_of_stderr(run)
+    notes = reasons.pop(0, [])
+    if len(notes) > _MAX_SENTENCES:  # The last may quote stderr.
+        notes[_MAX_SENTENCES - 2 : -1] = [f"({more(len(notes) - _MAX_SENTENCES + 1, 'fault')} are left out here.)"]
+    if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
+        notes += notes_of_stderr(run)
     differences = tuple(
         Difference(
             line,
@@ -157,7 +176,8 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
         )
         for line, why in sorted(reasons.items())
     )
-    result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+    result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _start_of_output(run.stdout))
+    result = result._replace(excerpt=_excerpt(case, violations[0], verdict.answers))
     if differences:
         result = result._replace(answers=_first_answers(verdict.answers.items()))
     return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
@@ -169,9 +189,11 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     free = case.settings.order == "free"
     finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
     scored = _align(case, output, finished)
-    matched, nearest, gained, total = scored
+    matched, nearest, gained, total, _ = scored
     interrupted = _interrupted_answer(case, run, matched)
+    ends_early = _ends_early(case, output, scored)
     differences: list[Difference] = []
+    first_fault = None
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
     for number, (question, got, correct, (unmatched, more_unmatched)) in enumerate(rows):
         if _score(got, correct, free) < max(1, len(correct)):
@@ -180,24 +202,40 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
             alternatives = case.allowed.alternatives(nearest, number)
             expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
             why = tuple(_why(case, number, got, correct, finished))
+            may_have_rivals = len(differences) < _MAX_TIES and not (unmatched or has_crashed(run, ends_early))
+            rivals = _rivals(case, output, scored, number) if may_have_rivals else ()
             if number == interrupted:
                 why = ("The program was killed here, so this answer may be incomplete.",)
+            elif rivals:
+                others = " or ".join(f"line {line}" for line in rivals)
+                why = (f"{TIE} whether a line is missing from this answer, or from the answer to {others}.",)
             shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
             omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
-            differences.append(Difference(question.line, to_text(question.text), *shown, *omitted))
-    notes = describe_ending(run, answers_missing=_ends_early(case, output, scored))
+            differences.append(Difference(question.line, to_text(question.text), *shown, *omitted, rivals))
+            if first_fault is None:
+                keys = [key for key, _ in with_keys({*(got or ())} ^ {*correct.values()}, case.keys)[0]]
+                first_fault = about_answer(case, question.line, keys, got or ())._replace(lines=rivals)
+    notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
-    wrong_lines = {difference.line for difference in differences}
-    complete = ParsedOutput(case, run.stdout, cut_off=True) if run.cut_off else output
-    notes += _diagnose(case, complete, matched.extra, wrong_lines)
+    wrong = {difference.line for difference in differences}
+    unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
+    if interrupted is not None:
+        unsure.add(case.questions[interrupted].line)
+    if has_crashed(run, ends_early) and not differences:
+        notes[1:1] = _progress(case, matched)
+    bugs = find_bugs(case, matched, wrong, unsure) if differences else []
+    notes += [bug.message for bug in bugs]
+    noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
+    notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
-    result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
-    if differences:
-        lines = (question.line for question in case.questions)
-        return result._replace(answers=_first_answers(zip(lines, matched.answers, strict=True)))
+    result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_start_of_output(run.stdout))
+    if first_fault:
+        answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
+        fault = next((bug for bug in bugs if bug.line == first_fault.line), first_fault)
+        return result._replace(answers=_first_answers(answers.items()), excerpt=_excerpt(case, fault, answers))
     if case.questions and case.settings.credit == "script" and not matched.extra:
         return result._replace(sole_fault=" ".join(notes))
     return result
@@ -210,24 +248,51 @@ class _Scored(NamedTuple):
     nearest: tuple[AnswerLines, ...]
     gained: int
     total: int
+    finished: bool
 
 
 def _align(case: Case, output: ParsedOutput, finished: bool) -> _Scored:
     """Divide an output for the best mark. Keep its stores as they were printed if that gives the same mark."""
     free = case.settings.order == "free"
+    matched = match(case.questions, output.answers, case.allowed, free, finished, _natural_ends(case, output))
+    best = _score_all(case, matched, finished)
+    for adjust in (spans_as_printed, spans_with_whole_stores):
+        spans = adjust(case.questions, output.answers, best.matched.spans)
+        if spans != best.matched.spans:
+            best = _with_same_mark(case, output, best, spans) or best
+    return best
 
-    def score(matched: Matched) -> _Scored:
-        nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
-        gained = sum(_score(got, correct, free) for got, correct in zip(matched.answers, nearest, strict=True))
-        gained += int(finished and not case.questions) - len(matched.extra)
-        return _Scored(matched, nearest, gained, sum(max(1, len(correct)) for correct in nearest) or 1)
 
-    best = score(match(case.questions, output.answers, case.allowed, free, finished, _natural_ends(case, output)))
-    spans = spans_as_printed(case.questions, output.answers, best.matched.spans)
-    if spans == best.matched.spans:
-        return best
-    printed = score(divide(case.questions, output.answers, case.allowed, spans, finished))
-    return printed if (printed.gained, printed.total) == (best.gained, best.total) else best
+def _score_all(case: Case, matched: Matched, finished: bool) -> _Scored:
+    free = case.settings.order == "free"
+    nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
+    gained = sum(_score(got, correct, free) for got, correct in zip(matched.answers, nearest, strict=True))
+    gained += int(finished and not case.questions) - len(matched.extra)
+    return _Scored(matched, nearest, gained, sum(max(1, len(correct)) for correct in nearest) or 1, finished)
+
+
+def _with_same_mark(case: Case, output: ParsedOutput, scored: _Scored, spans: list[Span]) -> _Scored | None:
+    """Score another division, and return it if it earns the same."""
+    matched = divide(case.questions, output.answers, case.allowed, spans, scored.finished)
+    other = _score_all(case, matched, scored.finished)
+    return other if (other.gained, other.total) == (scored.gained, scored.total) else None
+
+
+def _rivals(case: Case, output: ParsedOutput, scored: _Scored, number: int) -> tuple[int, ...]:
+    """Return the script lines whose answers could just as well lack the line that this answer lacks."""
+    if len(scored.matched.answers[number] or ()) >= len(scored.nearest[number]):
+        return ()
+
+    def is_as_good(spans: list[Span]) -> bool:
+        return len(spans) > _MAX_RESCORED or _with_same_mark(case, output, scored, spans) is not None
+
+    return tuple(sorted(islice(rivals_of(case, output, scored.matched, number, is_as_good), _MAX_TIES)))
+
+
+def _progress(case: Case, matched: Matched) -> list[str]:
+    """Say how far a program got before it crashed."""
+    answered = [question.line for question, answer in zip(case.questions, matched.answers, strict=True) if answer]
+    return [describe_last_answer(case, answered[-1])] if answered else []
 
 
 def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
@@ -236,7 +301,7 @@ def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
         return
     divisions = Divisions(case, output.answers, cut_off=False)
     end = 0
-    for line, ends in divisions.natural()[0].items():
+    for line, ends in divisions.natural_ends.items():
         end = divisions.ends_after(line, end, ends)[-1]
         yield end
 
@@ -277,30 +342,13 @@ def _start_of(line: bytes) -> str:
     return text if len(line) <= _MAX_UNMATCHED_BYTES else f"{text}… ({len(line):,} bytes)"
 
 
-def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines: set[int]) -> Iterator[str]:
-    """Name the bugs that no single answer shows, leaks and divergence, and then any unexplained lines."""
-    is_small = len(case.script) <= _MAX_DIAGNOSED_LINES and len(output.answers) <= _MAX_DIAGNOSED_ANSWERS
-    if (extra or wrong_lines) and is_small:
-        verdict = check_output(replace(case, settings=replace(case.settings, client_cache=False)), output)
-        bugs = [
-            violation
-            for violation in verdict.violations
-            if (violation.kind is Kind.ISOLATION and (extra or violation.line in wrong_lines))
-            or (violation.kind is Kind.CONVERGENCE and violation.contradicts)
-        ]
-        yield from [*dict.fromkeys(bug.message for bug in bugs)][:_MAX_DIAGNOSES]
-        explained = {line for bug in bugs for line in verdict.answers[bug.line]}
-        extra = [line for line in extra if line not in explained]
-    for lines, singular, plural in (
-        (extra, "an extra answer", "extra answers"),
-        (output.noise, "a line that is not an answer", "lines that are not answers"),
-    ):
-        if lines:
-            subject = f"{len(lines)} {plural}, such as" if len(lines) > 1 else f"{singular}:"
-            yield f"It printed {subject} '{printable(lines[0])}'."
+def _excerpt(case: Case, fault: RunViolation, answers: Mapping[int, Sequence[bytes] | None]) -> _Answers:
+    """Pair the lines of a long script that bear on a fault with their answers."""
+    lines = relevant_lines(case, fault) if is_long(case) else []
+    return tuple((line, _format_answer(got)[:_MAX_KEPT_LENGTH] if (got := answers.get(line)) else "") for line in lines)
 
 
-def _excerpt(stdout: bytes) -> str:
+def _start_of_output(stdout: bytes) -> str:
     text = to_text(stdout[:_MAX_OUTPUT_BYTES]).replace("\r\n", "\n")
     return text if len(stdout) <= _MAX_OUTPUT_BYTES else f"{text}\n… ({len(stdout):,} bytes in total)"
 
@@ -388,7 +436,7 @@ def _format_answer(answer: Sequence[bytes] | None) -> str:
     return "\n".join(map(to_text, answer)) if answer else NOTHING
 
 
-def _first_answers(answers: Iterable[tuple[int, Sequence[bytes] | None]]) -> tuple[tuple[int, str], ...]:
+def _first_answers(answers: Iterable[tuple[int, Sequence[bytes] | None]]) -> _Answers:
     first = islice(answers, MAX_KEPT_ANSWERS)
     return tuple((line, _format_answer(answer)[:_MAX_KEPT_LENGTH]) for line, answer in first if answer is not None)
 

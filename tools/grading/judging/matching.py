@@ -34,7 +34,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from tools.grading.judging.allowed import Allowed
-from tools.grading.judging.case import Line, Question
+from tools.grading.judging.case import ERRORS, Line, Question
 from tools.grading.judging.write_order import bits
 
 _INITIAL_BEAM = 30
@@ -51,7 +51,7 @@ class Matched(NamedTuple):
     """The lines that answer each question, or None if it is unanswered."""
     extra: list[bytes]
     """Lines that look like answers but belong to no question."""
-    spans: list[_Span]
+    spans: list[Span]
 
 
 def match(
@@ -73,7 +73,7 @@ def match(
 
 
 def divide(
-    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, spans: list[_Span], finished: bool
+    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, spans: list[Span], finished: bool
 ) -> Matched:
     """Give each question the lines in its span."""
     found = Matched([], [], spans)
@@ -82,14 +82,14 @@ def divide(
         found.extra.extend(line for _, line in printed[last:start])
         empty_store = question.key is None and (finished or start < len(printed))
         found.answers.append(
-            _restore_keys(question, printed[start:end], correct) if end > start or empty_store else None
+            restore_keys(question, printed[start:end], correct) if end > start or empty_store else None
         )
         last = end
     found.extra.extend(line for _, line in printed[last:])
     return found
 
 
-def spans_as_printed(questions: Sequence[Question], printed: Sequence[Line], spans: list[_Span]) -> list[_Span]:
+def spans_as_printed(questions: Sequence[Question], printed: Sequence[Line], spans: list[Span]) -> list[Span]:
     """Divide consecutive stores where their keys start over, if that gives the right number of stores."""
     spans = [*spans]
     for is_store, group in groupby(range(len(questions)), lambda number: questions[number].key is None):
@@ -100,6 +100,33 @@ def spans_as_printed(questions: Sequence[Question], printed: Sequence[Line], spa
             if starts := _store_starts([key for key, _ in printed[start:end]], len(numbers)):
                 spans[first:stop] = pairwise([*(start + index for index in starts), end])
     return spans
+
+
+def spans_with_whole_stores(questions: Sequence[Question], printed: Sequence[Line], spans: list[Span]) -> list[Span]:
+    """Give each store the extra lines next to it that have other keys, and don't repeat a neighbour's line."""
+    spans = [*spans]
+    for number in (number for number, question in enumerate(questions) if question.key is None):
+        start, end = spans[number]
+        first, stop = (
+            spans[number - 1][1] if number else 0,
+            spans[number + 1][0] if number + 1 < len(spans) else len(printed),
+        )
+        keys = {b"", *(key for key, _ in printed[start:end])}
+        while end < stop and _is_new_entry(printed, end, keys):
+            end += 1
+        while start > first and _is_new_entry(printed, start - 1, keys):
+            start -= 1
+        spans[number] = start, end
+    return spans
+
+
+def _is_new_entry(printed: Sequence[Line], position: int, keys: set[bytes]) -> bool:
+    """Check whether a line can join a store with these keys, and add its key."""
+    key, line = printed[position]
+    is_repeated = printed[max(0, position - 1) : position + 2].count(printed[position]) > 1
+    is_new = key not in keys and line[len(key) + 1 :] not in ERRORS and not is_repeated
+    keys.add(key)
+    return is_new
 
 
 def _store_starts(keys: list[bytes], stores: int) -> Sequence[int]:
@@ -119,7 +146,7 @@ _CorrectLines = Mapping[bytes, Collection[bytes | None]]
 """For each key of an answer, in printed order, the lines that may be correct."""
 
 
-def _restore_keys(question: Question, printed: Sequence[Line], correct: _CorrectLines) -> tuple[bytes, ...]:
+def restore_keys(question: Question, printed: Sequence[Line], correct: _CorrectLines) -> tuple[bytes, ...]:
     """Return the lines of an answer, adding omitted keys where they can be inferred."""
     if question.key is not None:
         return tuple(line if key else question.key + b":" + line for key, line in printed)
@@ -158,11 +185,11 @@ def _key_of(keys: Iterable[bytes], indexes: Mapping[bytes, int], shown: Containe
     return next((key for key in left if indexes[key] >= last), left[0] if left else b"")
 
 
-_Span = tuple[int, int]
+Span = tuple[int, int]
 """The start and end index of the lines that answer a question."""
 
 
-def _in_place(printed: Sequence[Line], allowed: Allowed, free: bool) -> list[_Span] | None:
+def _in_place(printed: Sequence[Line], allowed: Allowed, free: bool) -> list[Span] | None:
     """Return each question's span if the script determines the printed keys and the output has exactly those."""
     spans = []
     end = 0
@@ -183,7 +210,7 @@ _States = int
 class _Alignment(NamedTuple):
     """An assignment of lines to the questions so far."""
 
-    spans: tuple[Any, _Span] | None
+    spans: tuple[Any, Span] | None
     """A linked list: the earlier spans, and the span of the last question."""
     read: int
     """The number of lines consumed, including extra lines after the last answer."""
@@ -236,7 +263,7 @@ class _Aligner:
         is_wrong = [bool(key) and line not in correct for key, line in printed]  # wherever it stands
         self._wrong_lines = [*accumulate(is_wrong[::-1], initial=0)][::-1]  # from each line to the end
 
-    def best(self, guess: Iterable[int]) -> list[_Span]:
+    def best(self, guess: Iterable[int]) -> list[Span]:
         """Return the spans that give the best mark."""
         steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._offsets) // 100)
         limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))

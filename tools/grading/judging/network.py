@@ -17,6 +17,13 @@ class ScriptNetwork:
         self.clients: set[int] = set()
         self.links: defaultdict[int, set[int]] = defaultdict(set)  # clients keep their links to killed servers
 
+    def copy(self) -> ScriptNetwork:
+        """Return an independent copy."""
+        twin = ScriptNetwork()
+        twin.running, twin.clients = self.running.copy(), self.clients.copy()
+        twin.links.update((node, others.copy()) for node, others in self.links.items())
+        return twin
+
     def apply(self, command: Command) -> None:
         """Apply a valid command."""
         ids = command.ids
@@ -52,8 +59,9 @@ class ScriptNetwork:
         while remaining:
             members = [remaining.pop()]
             for node in members:
-                members += self.links[node] & remaining
-                remaining -= self.links[node]
+                if found := self.links[node] & remaining:
+                    members += found
+                    remaining -= found
             partitions.append(set(members))
         return partitions
 

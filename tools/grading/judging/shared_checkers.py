@@ -20,8 +20,8 @@ stores outnumber the readings, a checker for each reading is cheaper.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
-from copy import deepcopy
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
 from functools import cache, partial
 from typing import NamedTuple
 
@@ -49,7 +49,13 @@ class Checkpoint:
         self.checker = GuaranteeChecker(settings.durable, settings.client_cache, settings.allow_err_key)
         self.next_line = 1
 
-    def advance(self, case: Case, answers: dict[int, Answer], stop: int) -> GuaranteeChecker:
+    def copy(self) -> Checkpoint:
+        """Return a checkpoint that advances independently."""
+        twin = copy(self)
+        twin.checker = self.checker.copy()
+        return twin
+
+    def advance(self, case: Case, answers: Mapping[int, Answer], stop: int) -> GuaranteeChecker:
         """Apply the commands before line *stop*, with their answers if those are known. Return the checker."""
         for line in range(self.next_line, stop):
             if line in case.commands:
@@ -93,7 +99,7 @@ def answer_checks(case: Case, readings: Sequence[Reading], line: int) -> list[An
                 groups.setdefault((checkpoint, stores), {})[index] = reading
                 continue
         if users[checkpoint] > 1:
-            reading = reading._replace(checkpoint=deepcopy(checkpoint))
+            reading = reading._replace(checkpoint=checkpoint.copy())
         checker = reading.checkpoint.advance(case, reading.answers, line)
         checks[index] = AnswerCheck(reading, checker.keys, partial(checker.is_wrong, line, command))
     for (_, stores), group in groups.items():
@@ -106,7 +112,7 @@ def _stand_in_checks(case: Case, readings: list[Reading], stores: Sequence[int],
     numbering: _Numbering = {key: {} for key in case.keys}
     choices = [_choose_stand_ins(reading, stores, numbering) for reading in readings]
     checkpoint = readings[0].checkpoint
-    stand_ins = [deepcopy(checkpoint).advance(case, answers, line) for answers in _answers_to_learn(stores, numbering)]
+    stand_ins = [checkpoint.copy().advance(case, answers, line) for answers in _answers_to_learn(stores, numbering)]
     checks = [cache(partial(stand_in.is_wrong, line, case.commands[line])) for stand_in in stand_ins]
 
     def ask_stand_in(choice: dict[bytes, int], key: bytes, value: bytes) -> bool:

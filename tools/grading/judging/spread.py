@@ -7,8 +7,9 @@ of these writes, the server holds that write or a newer one. Sets of writes are 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Set
+from copy import copy
+from dataclasses import dataclass, field
 from functools import reduce
 from operator import and_, or_
 
@@ -16,13 +17,15 @@ from base.formats.commands import Command
 from tools.grading.judging.network import ScriptNetwork
 
 
-@dataclass(eq=False)
+@dataclass(unsafe_hash=True)
 class Agreement:
     """Servers that held identical stores after a stabilize."""
 
     line: int
-    servers: set[int]
-    incoming: int = 0
+    number: int
+    """It tells apart the partitions of that stabilize."""
+    servers: set[int] = field(compare=False)
+    incoming: int = field(default=0, compare=False)
     """The writes that may have reached only some of them since."""
 
 
@@ -47,6 +50,17 @@ class Spread:
         self._carrying: list[set[int]] = []  # the partitions of the nodes that keep values
         self._inlets: list[tuple[Agreement, int, int, bool]] = []  # see `_find_paths`
 
+    def copy(self) -> Spread:
+        """Return an independent copy."""
+        twin = copy(self)
+        twin.network, twin.killed_in, twin._breaks = self.network.copy(), self.killed_in.copy(), self._breaks.copy()
+        twin.may, twin.must, twin.heard_of = self.may.copy(), self.must.copy(), self.heard_of.copy()
+        twin._somewhere, twin._carried = self._somewhere.copy(), self._carried.copy()
+        twin._arrivals = defaultdict(list, {server: [*arrivals] for server, arrivals in self._arrivals.items()})
+        twin._agreements = [Agreement(one.line, one.number, {*one.servers}, one.incoming) for one in self._agreements]
+        twin._inlets = [(twin._agreements[inlet[0].number], *inlet[1:]) for inlet in self._inlets]
+        return twin
+
     def reconfigure(self, line: int, command: Command) -> None:
         """Apply a command that starts or kills a node, or changes a connection."""
         network = self.network
@@ -61,7 +75,9 @@ class Spread:
             self._carried[client] = self.may[client]
         network.apply(command)
         self._find_paths()
-        self._gossip()
+        if command.name not in ("breakConnection", "killServer"):
+            self._gossip(command.ids)
+        self._enter_agreements()
 
     def put(self, line: int, client: int, write: int) -> None:
         """Record a new write, which any of the client's servers may have accepted."""
@@ -73,7 +89,8 @@ class Spread:
             if agreement.servers & servers:
                 agreement.incoming |= 1 << write
         self.held_by_one(line, servers, 1 << write)
-        self._gossip()
+        self._gossip(servers)
+        self._enter_agreements()
 
     def stabilize(self, line: int) -> None:
         """Give every server the writes that some server of its partition must have."""
@@ -83,9 +100,9 @@ class Spread:
             for servers in [servers for servers in self._somewhere if servers <= partition]:
                 writes |= self._somewhere.pop(servers)
             self.held_by_all(line, partition, writes)
-            self._agreements.append(Agreement(line, partition))
+            self._agreements.append(Agreement(line, len(self._agreements), partition))
         self._find_paths()
-        self._gossip()
+        self._enter_agreements()
 
     def held_by_one(self, line: int, servers: Set[int], writes: int) -> None:
         """Record that at least one of these servers has the writes."""
@@ -143,7 +160,8 @@ class Spread:
         network = self.network
         everyone = network.running | network.clients
         carriers = everyone if self._client_cache else network.running
-        self._hearing, self._carrying = network.partitions(everyone), network.partitions(carriers)
+        self._hearing = network.partitions(everyone)
+        self._carrying = self._hearing if self._client_cache else network.partitions(carriers)
         self._inlets = [  # each link into an agreement, and whether it is from a client that has no other servers
             (agreement, server, node, node in network.clients and network.servers_of(node) <= agreement.servers)
             for agreement in self._agreements
@@ -151,11 +169,15 @@ class Spread:
             for node in (network.links[server] & carriers) - agreement.servers
         ]
 
-    def _gossip(self) -> None:
-        """Extend the upper bounds over every working connection."""
+    def _gossip(self, changed: Collection[int]) -> None:
+        """Extend the upper bounds over every working connection, after some nodes got a write or a link."""
         for bound, partitions in ((self.heard_of, self._hearing), (self.may, self._carrying)):
             for partition in partitions:
-                bound.update(dict.fromkeys(partition, union(bound, partition)))
+                if not partition.isdisjoint(changed):
+                    bound.update(dict.fromkeys(partition, union(bound, partition)))
+
+    def _enter_agreements(self) -> None:
+        """Note the writes that may reach an agreement from outside."""
         for agreement, server, node, is_local in self._inlets:
             agreement.incoming |= (self._carried if is_local else self.may)[node] & ~self.must[server]
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from base.system.display import printable
+from base.system.display import capital, printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
+from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
@@ -36,36 +37,48 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
         partial = check_output(case, ParsedOutput(case, run.stdout, cut_off=True))
         if has_crashed(run, answers_missing=bool(partial.unanswered)):
             return _report_crash(case, run, partial)
-    violations = [
-        violation._replace(message=" ".join([violation.message, *_stderr_notes(case, run)]))
-        if violation.kind is Kind.FORMAT
-        else violation
-        for violation in verdict.violations
-    ]
+    violations = [*verdict.violations]
+    if malformed := [index for index, violation in enumerate(violations) if violation.kind is Kind.FORMAT]:
+        last = violations[malformed[-1]]
+        violations[malformed[-1]] = last._replace(message=" ".join([last.message, *_stderr_notes(case, run)]))
     return RunVerdict(violations, verdict.answers, describe_ending(run, answers_missing=False), verdict.answers_correct)
 
 
 def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:
     """Report a crash or a hang, and the violations in the output up to there."""
     notes = describe_ending(run, answers_missing=bool(verdict.unanswered))
-    if run.ending == "time":
-        notes.insert(1, _progress(case, verdict))
+    # A dying program may print anything, so other faults of the format are left out.
+    earlier = [
+        violation
+        for violation in verdict.violations
+        if violation.kind is not Kind.FORMAT or (violation.unanswered and violation.at_fault != (verdict.unanswered,))
+    ]
+    notes.insert(1, _progress(case, verdict, is_hang=run.ending == "time", is_first=all(one.line for one in earlier)))
+    notes = [*filter(None, notes)]
     message = " ".join(notes + _stderr_notes(case, run))
     failure = RunViolation(Kind.HANG if run.ending == "time" else Kind.CRASH, 0, message, unanswered=verdict.unanswered)
-    violations = [failure, *(violation for violation in verdict.violations if violation.kind is not Kind.FORMAT)]
-    return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct)
+    return RunVerdict([failure, *earlier], verdict.answers, notes, verdict.answers_correct)
 
 
-def _progress(case: Case, verdict: OutputVerdict) -> str:
-    """Say how far a program got before it timed out."""
+def _progress(case: Case, verdict: OutputVerdict, is_hang: bool, is_first: bool) -> str:
+    """Say how far a program got. *is_first* means that no answer before the unanswered line may be missing."""
     if line := verdict.unanswered:
-        return f"Line {line} ({printable(case.commands[line].line)}) is the first without an answer."
+        if is_first:
+            return f"{capital(name_line(case, line))} is the first without an answer."
+        return f"The output doesn't reach {name_line(case, line)}." if line > max(verdict.answers, default=0) else ""
     last = max((line for line, answer in verdict.answers.items() if answer), default=0)
+    if not is_hang:
+        return describe_last_answer(case, last) if last else ""
     if last == max(case.commands, default=0):
         return "It printed every answer, but did not exit at the end of its input."
     if last:
         return f"It printed every answer, but did not exit at the end of its input, or is stuck after line {last}."
     return "It did not exit at the end of its input, or is stuck in a command that prints nothing."
+
+
+def describe_last_answer(case: Case, line: int) -> str:
+    """Say which line a program answered last before it crashed."""
+    return f"The last line that it answered is {name_line(case, line)}."
 
 
 def _stderr_notes(case: Case, run: RunResult) -> list[str]:

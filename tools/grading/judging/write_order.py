@@ -19,13 +19,19 @@ class WriteOrder:
     def __init__(self) -> None:
         self._older: list[int] = []
         self._newer: list[int] = []
-        self._evidence: list[list[tuple[int, int]]] = []  # for each write: (line, writes found to be older)
+        self._evidence: list[tuple[tuple[int, int], ...]] = []  # for each write: (line, writes found to be older)
+
+    def copy(self) -> WriteOrder:
+        """Return an independent copy."""
+        twin = WriteOrder()
+        twin._older, twin._newer, twin._evidence = self._older.copy(), self._newer.copy(), self._evidence.copy()
+        return twin
 
     def add(self) -> int:
         """Add a write that is concurrent with all others, and return its number."""
         self._older.append(0)
         self._newer.append(0)
-        self._evidence.append([])
+        self._evidence.append(())
         return len(self._older) - 1
 
     def newer_than(self, write: int) -> int:
@@ -45,7 +51,7 @@ class WriteOrder:
         for write in bits(newer):
             if added := older & ~self._older[write]:
                 self._older[write] |= added
-                self._evidence[write].append((line, added))
+                self._evidence[write] += ((line, added),)
 
     def established_in(self, older: int, newer: int) -> int:
         """Return the line in which the order of two writes became known."""

@@ -2,20 +2,23 @@
 
 The page shows the marks and, for each failed test, the wrong answers with explanations, a diagram with the student's
 answers, and the program's raw output. It is one file without JavaScript, so it can be mailed, read on a phone, or
-printed. Of hidden tests, it shows only the subtotal. It has no advice for the teacher.
+printed. Of a long test, it shows the first fault and folds the rest away. Of hidden tests, it shows only the subtotal.
+It has no advice for the teacher.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from html import escape
 
 from base.formats.omissions import abridged_text, excerpts, more
+from base.system.display import printable
 from base.system.text import from_text
 from tools.grading.judging.case import ERRORS, Case
-from tools.grading.judging.marking import MAX_KEPT_ANSWERS, NOTHING, Difference, Mark
+from tools.grading.judging.excerpts import is_long
+from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, one_line, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
@@ -26,8 +29,7 @@ from tools.report.timeline import RunTimeline
 _MAX_DIFFERENCES = 20
 """Per test."""
 
-_MAX_DIAGRAM_LINES = MAX_KEPT_ANSWERS
-"""The diagram of a longer script would be unreadable."""
+_MAX_MESSAGE_LENGTH = 5_000
 
 _MAX_LINE_LENGTH = 500
 """In characters. The program's output and its unmatched lines come shortened, and are shown as they are."""
@@ -43,6 +45,7 @@ th, td { text-align: left; vertical-align: top; padding: .25rem .75rem .25rem 0;
 .no { color: #c81e3a }
 .ok { color: #15803d }
 code, pre { font-family: ui-monospace, monospace; font-size: .9rem; white-space: pre-wrap; overflow-wrap: anywhere }
+summary { cursor: pointer; padding: .5rem 0 }
 figure { margin: 1rem 0; overflow-x: auto }
 @media (min-width: 50rem) { svg { max-width: 100%; height: auto } }
 @media print {
@@ -113,23 +116,59 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
 
 def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
     """Describe one failed test."""
+    if is_long(case):
+        yield from _long_test(case, mark)
+        return
     name, wrong = _text(case.name), mark.differences
-    if mark.notes:
-        yield f"<ul>{''.join(f'<li>{_text(note)}</li>' for note in mark.notes)}</ul>"
-    for difference in wrong[:_MAX_DIFFERENCES]:
-        yield from _difference(difference)
-    if len(wrong) > _MAX_DIFFERENCES:
-        yield f"<p>… and {more(len(wrong) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
-    if wrong and len(case.script) > _MAX_DIAGRAM_LINES:
-        reason = f"the script has {len(case.script):,} commands, and the limit is {_MAX_DIAGRAM_LINES}"
-        yield f"<p>There is no diagram of the run: {reason}.</p>"
-    elif wrong and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
+    yield from _notes(mark.notes)
+    yield from _differences(wrong)
+    is_certain = wrong and not any(difference.rivals for difference in wrong)
+    if is_certain and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
         yield "<h3>The run</h3>"
         yield "<p>The diagram shows your program's answers, and ✗ marks the wrong ones."
         yield "The messages and writes are those of one correct run; yours may differ.</p>"
         yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
         yield draw(_with_answers(timeline, dict(mark.answers)), instead=labels)
         yield "</figure>"
+    yield from _script_and_output(case, mark)
+
+
+def _long_test(case: Case, mark: Mark) -> Iterator[str]:
+    """Show the first fault with the script lines that bear on it, and fold everything else away."""
+    first = mark.violations[0] if mark.violations else None
+    if first is None:
+        shown, at_fault = (
+            mark.differences[:1],
+            [line for one in mark.differences[:1] for line in (one.line, *one.rivals)],
+        )
+    else:
+        shown, at_fault = tuple(one for one in mark.differences if one.line == first.line), [*first.at_fault]
+    later = {violation.message for violation in mark.violations[1:]}
+    notes = [note for note in mark.notes if note in later]
+    others = [difference for difference in mark.differences if difference not in shown]
+    yield from _notes([note for note in mark.notes if note not in later])
+    yield from _differences(shown)
+    if mark.excerpt:
+        yield "<h3>The lines that bear on it</h3>"
+        yield f"<p>These are {len(mark.excerpt)} of the script's {len(case.script):,} lines, with your answers."
+        yield "A long script has no diagram.</p>"
+        yield f"<pre>{_lines(_excerpt(case, mark, at_fault))}</pre>"
+    if notes or others:
+        yield f"<details><summary>{more(len(notes) + len(others), 'fault')}</summary>"
+        yield from (*_notes(notes), *_differences(others), "</details>")
+    yield "<details><summary>The whole script and output</summary>"
+    yield from (*_script_and_output(case, mark), "</details>")
+
+
+def _excerpt(case: Case, mark: Mark, at_fault: Container[int]) -> str:
+    rows = []
+    for line, answer in mark.excerpt:
+        row = f"{'>' if line in at_fault else ' '}{line:4}  {printable(case.commands[line].line)}"
+        rows.append(f"{row}  → {', '.join(answer.splitlines())}" if answer else row)
+    return "\n".join(rows)
+
+
+def _script_and_output(case: Case, mark: Mark) -> Iterator[str]:
     yield "<h3>The script</h3>"
     lines = zip(case.numbers, case.script, strict=True)
     script = "\n".join(f"{number:4}  {line.decode('utf-8', 'backslashreplace')}" for number, line in lines)
@@ -138,8 +177,21 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     yield f"<pre>{_lines(mark.output or NOTHING, sys.maxsize)}</pre>"
 
 
+def _notes(notes: Sequence[str]) -> Iterator[str]:
+    if notes:
+        yield f"<ul>{''.join(f'<li>{_text(note, _MAX_MESSAGE_LENGTH)}</li>' for note in notes)}</ul>"
+
+
+def _differences(differences: Sequence[Difference]) -> Iterator[str]:
+    for difference in differences[:_MAX_DIFFERENCES]:
+        yield from _difference(difference)
+    if len(differences) > _MAX_DIFFERENCES:
+        yield f"<p>… and {more(len(differences) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
+
+
 def _difference(difference: Difference) -> Iterator[str]:
-    yield f"<h3>Line {difference.line}: <code>{_text(difference.text)}</code></h3>"
+    title = "Possibly line" if difference.rivals else "Line"
+    yield f"<h3>{title} {difference.line}: <code>{_text(difference.text)}</code></h3>"
     yield '<table class="wrong">'
     yield f'<tr><th>yours</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
     if difference.unmatched:
@@ -153,7 +205,7 @@ def _difference(difference: Difference) -> Iterator[str]:
         yield f"<tr><th>difference</th><td>yours has <code>{_text(contrast[0])}</code>"
         yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
     if difference.why:
-        why = _text(" ".join(difference.why), 5_000)
+        why = _text(" ".join(difference.why), _MAX_MESSAGE_LENGTH)
         yield f"<tr><th>why</th><td>{why}{_rest(difference.more_why, 'sentence')}</td></tr>"
     yield "</table>"
 

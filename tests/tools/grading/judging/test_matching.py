@@ -75,7 +75,9 @@ def test_printing_every_answer_scores_zero() -> None:
 def test_log_lines_fail_but_cost_no_points() -> None:
     result = marked(b"Server 0 started\n" + CORRECT)
     assert (result.correct, result.gained, result.differences) == (False, 6, ())
-    assert result.notes[0] == "It printed a line that is not an answer: 'Server 0 started'."
+    assert result.notes[0] == (
+        "Before the answer to line 7 (get 5 a), it printed a line that is not an answer: 'Server 0 started'."
+    )
 
 
 def test_empty_output_scores_zero() -> None:
@@ -88,7 +90,7 @@ def test_empty_output_scores_zero() -> None:
 
 def test_difference_fields() -> None:
     (difference,) = marked(CORRECT.replace(b"c:ERR_KEY", b"c:other")).differences
-    assert difference == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0)
+    assert difference == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0, ())
 
 
 def test_lagging_answers_are_not_realigned() -> None:
@@ -162,7 +164,10 @@ def test_every_correct_output_works_without_keys() -> None:
 def test_answers_before_a_timeout_count() -> None:
     result = marked(CORRECT, ending="time")
     assert (result.correct, result.gained) == (False, 6)
-    assert result.notes == ("It timed out after 0 s and was killed.",)
+    assert result.notes == (
+        "It timed out after 0 s and was killed.",
+        "The last line that it answered is line 12 (get 5 a).",
+    )
 
 
 # -- programs that crash ------------------------------------------------------------------------------------
@@ -175,7 +180,7 @@ def test_stderr_never_decides(check: str, stderr: bytes) -> None:
         return crashed(output, script, status, stderr, check=check).correct
 
     assert [passes(CORRECT, SCRIPT, status) for status in (0, 1, -11)] == [True, True, False]
-    assert [passes(b"", QUIET, status) for status in (0, 1, -11)] == [True, True, False]
+    assert [passes(b"", QUIET, status) for status in (0, 1, -11)] == [True, False, False]
     assert passes(CORRECT.rstrip(), SCRIPT, 1)
 
 

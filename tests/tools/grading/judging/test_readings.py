@@ -93,9 +93,9 @@ def test_answers_without_keys() -> None:
 @pytest.mark.parametrize(
     ("output", "message"),
     [
-        (b"a:red\n", "Line 9 (get 6 b) has no answer of the form key:value; the output ends before it."),
+        (b"a:red\n", "Line 9 (get 6 b) has no answer; the output ends before it."),
         (b"a:red\nb=big\n", "the next output is 'b=big'."),
-        (CORRECT + b"b:big\n", "more answers than the script asks for, such as 'b:big'."),
+        (CORRECT + b"b:big\n", "line 12 (get 5 a), it printed an extra answer: 'b:big'."),
         (CORRECT + b"bye\n", "a line that is not an answer: 'bye'."),
         (CORRECT + b"old:value\n", f"The script has no key old; {UNKNOWN_DATA_HINT}"),
         (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
