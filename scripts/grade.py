@@ -28,7 +28,7 @@ import argparse
 import re
 import shlex
 import signal
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -38,8 +38,9 @@ from base.system.display import printable
 from base.system.process_table import HAS_PROC
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
+from control.own_outputs import users_files
 from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
-from tools.grading.intake.downloads import find_submissions
+from tools.grading.intake.downloads import Source, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.intake.roster import Roster, RosterError, read_roster
 from tools.grading.intake.submissions import (
@@ -51,7 +52,6 @@ from tools.grading.intake.submissions import (
     choose_python,
     prepare,
 )
-from tools.grading.judging.case import Case
 from tools.grading.judging.settings import normalize_name
 from tools.grading.judging.suite import (
     FILE,
@@ -62,16 +62,17 @@ from tools.grading.judging.suite import (
     read_suite,
     write_template,
 )
-from tools.grading.results.earlier import stamp, with_earlier_names
+from tools.grading.results.course import Course
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import Outputs, holds_data
-from tools.grading.results.pages import read_page
+from tools.grading.results.marksheet import Marksheet, errors_of
+from tools.grading.results.outputs import Outputs
+from tools.grading.results.record import stamp_of
 from tools.grading.results.reporters import FORMATS, text
 from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
+from tools.grading.results.works import Result, result_to_record
 from tools.grading.running import folders
-from tools.grading.running.grader_failures import BUG, concerning, exit_message
+from tools.grading.running.grader_failures import concerning, exit_message
 from tools.grading.running.launch import user_problem
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
@@ -96,7 +97,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     if options.column and not options.gradebook:
         parser.error("--column needs --gradebook")
     if options.roster:
-        need("charset_normalizer", "requirements-grading.txt")
+        need("chardet", "requirements-grading.txt")
     if options.junit:
         need("junitparser", "requirements-grading.txt")
     signals.install(signal.SIG_IGN if signal.getsignal(signal.SIGINT) == signal.SIG_IGN else signals.stop)
@@ -137,63 +138,55 @@ def _run(options: argparse.Namespace) -> int:
 
 def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster | None) -> int:
     """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
-    gradebook = _open_gradebook(options, roster, suite)
+    gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
-    suite_stamp = stamp(options.tests, options.only, suite.cases)
-    outputs = Outputs(files, options.feedback, suite.cases, suite_stamp, is_class=bool(options.submissions))
-    earlier = outputs.earlier_marks()
+    stamp = stamp_of(options.tests, options.only, suite.cases)
+    outputs = Outputs(files, options.feedback, stamp, options.submissions, options.roster, suite.problems)
+    course = Course(outputs, suite.cases, roster if options.submissions else None)
+    is_own_upload = bool(roster and not users_files([Path(os.path.realpath(roster.path))]))
 
-    isolate, hidden = not options.no_namespaces, _confidential_paths(options, suite)
+    isolate, hidden = not options.no_namespaces, [*_confidential_paths(options, suite), *course.private_paths()]
     stopped: BaseException | None = None
     with Workers(options.jobs, isolate, options.user, "tools.cli.forked_masters", hidden) as workers:
         if options.submissions and isolate:
             workers.require_namespaces()
         if options.submissions:
-            sheet = Marksheet(_prepare_class(options, suite, workers, earlier), roster)
+            found = find_sources(options.submissions, workers.folder, course.sources())
         else:
-            sheet = Marksheet(_prepare_command(options, suite, workers))
-        sheet.recall(earlier, gradebook)
+            found = [(Source(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
+        sheet, due = course.plan(found)
         # A page that can't be written must not cost the marks, and is reported after them.
-        pages = outputs.page_paths(sheet.titles())
+        pages = outputs.page_paths(sheet)
         _check_outputs(options, suite, [page for page in pages if can_write(page, options.feedback)])
-        outputs.check(sheet.titles(), sheet.graded(is_final=False))
-        ungraded = _problems(sheet.submissions, workers.folder)
+        course.check(sheet)
+        submissions = _prepare_class(options, suite, workers, sheet, due) if options.submissions else due
+        ungraded = _errors(submissions, [(one.problem, one.fault) for one in submissions], workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
+        results: dict[int, Result] = {}
         try:
-            _grade(options, suite.cases, sheet, workers)
+            _grade(options, submissions, sheet, workers, results)
             signals.ignore()  # until the results are safe
         except (signals.Stop, Exception) as error:  # such as a closed stdout
             signals.ignore()
-            if not sheet.has_progress:
+            if not any(result.tests or result.concerns for result in results.values()):
                 raise
             stopped = error
 
-    outputs.check(sheet.titles(), sheet.graded(is_final=True))
-    sheet.give_up(suite.cases)
-    problems = [*suite.problems, *_problems(sheet.submissions, workers.folder)]
-    if gradebook := _open_gradebook(options, roster, suite):  # The earlier upload may have been edited meanwhile.
-        sheet.enter_into(gradebook)
-    write_errors = outputs.write(sheet, gradebook, problems, show_progress, lambda: signals.install(signals.stop))
-    _report("error", (problem for problem in problems if problem not in (*suite.problems, *ungraded)))
+    finished = [submissions[at] for at in sorted(results)]
+    errors = _errors(finished, [(one.problem, one.fault) for _, one in sorted(results.items())], workers.folder)
+    _report("error", (error for error in errors if error not in ungraded))
+    sheet, write_errors = course.finish(results, gradebook, is_own_upload, show_progress)
+    signals.install(signals.stop)
+    write_errors += outputs.write_streams(sheet, gradebook.to_text() if gradebook else "")
     _report("error", write_errors)
     if not isinstance(stopped, Exception):
-        _print_closing_notes(options, suite, sheet, gradebook, workers.notes)
+        _print_closing_notes(options, suite, sheet, gradebook, workers.notes, course.forgotten)
     if stopped:
         raise stopped
-    if problems or write_errors:
+    if suite.problems or errors or write_errors:
         return 2
-    return int(not all(result.reaches(options.fail_under) for result in sheet.results(with_kept=False)))
-
-
-def _open_gradebook(options: argparse.Namespace, roster: Roster | None, suite: Suite) -> Gradebook | None:
-    """Return the export, with the grades of an earlier upload. Raises RosterError."""
-    if not roster or not options.gradebook:
-        return None
-    gradebook = Gradebook(roster, total_points(suite.cases), options.column)
-    if holds_data(options.gradebook):
-        gradebook.keep(options.gradebook)
-    return gradebook
+    return int(not all(result.reaches(options.fail_under) for result in sheet.results(only_due=True)))
 
 
 def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:
@@ -224,15 +217,14 @@ def _program_files(options: argparse.Namespace) -> Iterator[Path]:
 
 def _is_students_work(path: Path) -> bool:
     if path.suffix == ".html":
-        return not read_page(path)
+        return bool(users_files([path]))
     return path.name in PROGRAMS or path.name.endswith(_SOURCE_SUFFIXES)
 
 
 def _confidential_paths(options: argparse.Namespace, suite: Suite) -> list[Path]:
-    """List what a run must not see: tests, expected outputs, submissions, the class list and earlier results."""
+    """List what a run must not see: tests, expected outputs, submissions, the class list and the results."""
     tests = _test_files(options.tests, suite)
     others = [getattr(options, name) for name in ("roster", "gradebook", *FORMATS)]
-    others += options.feedback.glob("*.html") if options.feedback else ()
     return [*tests, *options.submissions, *(Path(path) for path in others if path and os.path.isfile(path))]
 
 
@@ -244,16 +236,15 @@ def _prepare_command(options: argparse.Namespace, suite: Suite, workers: Workers
 
 
 def _prepare_class(
-    options: argparse.Namespace, suite: Suite, workers: Workers, earlier: Collection[str]
+    options: argparse.Namespace, suite: Suite, workers: Workers, sheet: Marksheet, due: Sequence[Submission]
 ) -> list[Submission]:
-    submissions, unused = [], set(suite.exceptions)
-    for submission in with_earlier_names(find_submissions(options.submissions, workers.folder), earlier):
+    def table_of(submission: Submission) -> str:
         names = map(normalize_name, (submission.name, *submission.aliases))
-        name = next((name for name in names if name in suite.exceptions), submission.name)
-        unused.discard(name)
-        submissions.append(replace(submission, rules=suite.rules_of(name, options.master)))
-    if len(submissions) >= len(earlier):  # Otherwise only some students are graded again.
-        _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
+        return next((name for name in names if name in suite.exceptions), submission.name)
+
+    unused = suite.exceptions.keys() - map(table_of, sheet.submissions)
+    _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
+    submissions = [replace(one, rules=suite.rules_of(table_of(one), options.master)) for one in due]
     submissions = prepare(submissions, workers, _limits(options), options.python)
     first, *others = submissions
     if not others and first.problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
@@ -262,29 +253,34 @@ def _prepare_class(
     return submissions
 
 
-def _problems(submissions: Sequence[Submission], scratch: Path) -> list[str]:
-    """Describe what can't be graded. A problem of the machine appears once, without a student's name."""
-    problems = []
-    for submission in submissions:
-        if submission.fault is Fault.SETUP and submission.problem != BUG:
-            problems.append(submission.problem)
-        elif submission.problem and submission.fault in (Fault.SUBMISSION, Fault.SETUP):
-            has_path = submission.origin and not submission.origin.is_relative_to(scratch)
-            problems.append(f"{submission.origin if has_path else submission.name}: {submission.problem}")
-    return list(dict.fromkeys(problems))
+def _errors(submissions: Sequence[Submission], problems: Sequence[tuple[str, Fault]], scratch: Path) -> list[str]:
+    """Describe the problems that are errors, with the paths that the teacher has given."""
+    paths = (one.origin if one.origin and not one.origin.is_relative_to(scratch) else one.name for one in submissions)
+    return errors_of((path, *problem) for path, problem in zip(paths, problems, strict=True))
 
 
-def _grade(options: argparse.Namespace, cases: Sequence[Case], sheet: Marksheet, workers: Workers) -> None:
-    """Run all tests, printing each student's result as soon as it is complete."""
-    total = len(cases) * sum(not submission.problem for submission in sheet.submissions)
-    grader = Grader(cases, workers, _limits(options), explain)
+def _grade(
+    options: argparse.Namespace,
+    submissions: Sequence[Submission],
+    sheet: Marksheet,
+    workers: Workers,
+    results: dict[int, Result],
+) -> None:
+    """Run all tests. Add each submission's result to *results*, and print it, as soon as it is complete."""
+    total = len(sheet.cases) * sum(not submission.problem for submission in submissions)
+    grader = Grader(sheet.cases, workers, _limits(options), explain)
 
     def with_progress() -> Iterator[tuple[int, CaseResult | str]]:
-        for number, result in enumerate(grader.grade(sheet.submissions), 1):
+        for number, result in enumerate(grader.grade(submissions), 1):
             show_progress(f"graded {number} of {total} tests")
             yield result
 
-    for result in sheet.fill(collect(sheet.submissions, with_progress(), cases)):
+    def recorded() -> Iterator[tuple[int, Result]]:
+        for index, graded in collect(submissions, with_progress(), sheet.cases):
+            results[index] = result_to_record(submissions[index], graded)
+            yield index, results[index]
+
+    for result in sheet.fill(recorded()):
         if _prints_text(options):
             show_progress("")
             with concerning(result.title):
@@ -293,7 +289,12 @@ def _grade(options: argparse.Namespace, cases: Sequence[Case], sheet: Marksheet,
 
 
 def _print_closing_notes(
-    options: argparse.Namespace, suite: Suite, sheet: Marksheet, gradebook: Gradebook | None, notes: Sequence[str]
+    options: argparse.Namespace,
+    suite: Suite,
+    sheet: Marksheet,
+    gradebook: Gradebook | None,
+    notes: Sequence[str],
+    forgotten: Sequence[str],
 ) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
@@ -307,6 +308,7 @@ def _print_closing_notes(
     lines += [] if quiet and options.no_namespaces else notes
     attention = [*map(describe_unused_output, suite.unused_outputs)]
     attention += sheet.attention(without_errors=quiet or not options.submissions)
+    attention += (f"{name}: its files and its row were deleted, so its result was too" for name in forgotten)
     if attention:
         lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
     for line in lines:
@@ -427,7 +429,7 @@ def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
 def _add_output_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group(
         "results",
-        "Students whom this run doesn't grade keep their earlier results. "
+        "A record beside these outputs keeps the results of earlier runs, and the scores that you change in the CSV. "
         "A FILE of - replaces the text on standard output.",
     ).add_argument
     for form, description in FORMATS.items():

@@ -64,10 +64,10 @@ MARKS = {
     "forgets.py": (1.3333, 2),
     "rereads.py": (1.6667, 2),
     "by_id.py": (1, 2),
-    "hangs.py": (0, 2),
-    "binary.py": (0, 2),
+    "hangs.py": (None, 2),
+    "binary.py": (None, 2),
     "endless.py": (0, 2),
-    "forks.py": (0, 2),
+    "forks.py": (None, 2),
 }
 """The expected score and maximum of each sample program."""
 
@@ -115,13 +115,13 @@ def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
     found = results(tests, *options, *([] if namespaces else ["--no-namespaces"]))
     scores = {name: (one["score"], one["max_score"]) for name, one in found.items()}
     assert scores == MARKS
-    notes = {name: one["tests"][0]["notes"] for name, one in found.items()}
-    assert notes["right.py"] == []
-    assert notes["orphans.py"] == ["It left 2 processes running, which were killed."]
-    assert notes["hangs.py"][0].startswith("It timed out after ")  # later than 5 s on a busy machine
-    assert notes["binary.py"][0] == "It printed binary data."
-    assert notes["endless.py"][0] == "It exceeded the output limit and was killed."
-    assert notes["forks.py"][0] == "It exceeded the process limit and was killed."
+    notes = {name: one["problem"] or " ".join(one["tests"][0]["notes"]) for name, one in found.items()}
+    assert notes["right.py"] == ""
+    assert notes["orphans.py"] == "It left 2 processes running, which were killed."
+    assert "It timed out after " in notes["hangs.py"]  # later than 5 s on a busy machine
+    assert "It printed binary data." in notes["binary.py"]
+    assert "It exceeded the output limit and was killed." in notes["endless.py"]
+    assert "It exceeded the process limit and was killed." in notes["forks.py"]
 
 
 def test_difference_is_explained(tests: Path) -> None:
@@ -220,7 +220,7 @@ def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
         "error: in/nobody: no such submission",
     ]
     assert "right.py: 2 of 2 points" in done.stdout
-    assert "idle: 0 of 2 points" in done.stdout
+    assert "idle: no mark" in done.stdout
     assert "master is not executable, but was started anyway." in done.stdout
 
 
@@ -237,7 +237,7 @@ def test_warm_start_gives_same_marks(tests: Path, options: str) -> None:
     own = str(ROOT / "master.py")
     (warm,) = results(tests, "--master", f"{own}{options}").values()
     (cold,) = results(tests, "--master", f"{sys.executable} {own}{options}").values()
-    assert warm["score"] == cold["score"] == (0 if options == " --no-such-option" else 2)
+    assert warm["score"] == cold["score"] == (None if options == " --no-such-option" else 2)
 
 
 @pytest.mark.long

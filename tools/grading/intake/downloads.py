@@ -12,9 +12,10 @@ import re
 import shutil
 import zipfile
 from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from base.system.display import listed
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, stem
@@ -34,13 +35,34 @@ _MAX_DOWNLOAD_BYTES = 16 << 30
 _MAX_DOWNLOAD_FILES = 1_000_000
 
 
+class Source(NamedTuple):
+    """Where a submission was found. With the sources of the rest of the class, that decides its name."""
+
+    path: Path
+    """The absolute path of the submission, or of the download that has it."""
+    is_file: bool = False
+    account: Account | None = None
+    is_whole: bool = True
+    """Whether the path is this submission and nothing else."""
+    aliases: tuple[str, ...] = ()
+
+
 def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
-    """Return one submission per student, in the order of the paths. Downloads are unpacked below *scratch*."""
+    """Return one named submission per student, in the order of the paths. Downloads are unpacked below *scratch*."""
+    found = find_sources(paths, scratch)
+    names = names_of([source for source, _ in found])
+    return [replace(submission, name=name) for name, (_, submission) in zip(names, found, strict=True)]
+
+
+def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] = ()) -> list[tuple[Source, Submission]]:
+    """Like `find_submissions`, but leave the naming to `names_of`. *known* is the rest of the class."""
+    paths = [*{os.path.abspath(path): path for path in paths}.values()]
     errors: dict[Path, tuple[str, Fault]] = {}
-    sources: list[Path] = []
-    labels = {path: path for path in paths}
-    uploads = _parse_all(paths)
-    for path in dict.fromkeys(paths):
+    listed_in: dict[Path, Path] = {}  # the path that has each upload or other entry
+    whole = set(paths)
+    others = {source.path.name: source.path for source in known if source.is_whole}
+    uploads = _parse_all([*paths, *(others[name] for name in others.keys() - {path.name for path in paths})])
+    for path in paths:
         try:
             with concerning(str(path)):
                 entries, incomplete = ([], set[Path]()) if path in uploads else _open_download(path, scratch)
@@ -50,54 +72,72 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
         except OSError as error:
             entries, errors[path] = [], (shortage(error.errno), Fault.SETUP)
         parsed = _parse_all(entries)
-        if len(paths) > 1 and len({upload.account for upload in parsed.values()}) == 1:
-            labels |= dict.fromkeys(parsed, path)  # The teacher has already sorted the uploads by student.
+        is_sorted_by_student = len(paths) > 1 and len({upload.account for upload in parsed.values()}) == 1
+        if entries and not is_sorted_by_student:
+            whole.remove(path)
         uploads |= parsed
-        sources += entries or [path]
+        listed_in |= dict.fromkeys(entries or [path], path)
     by_owner: defaultdict[Account | Path, list[Path]] = defaultdict(list)
-    for path in dict.fromkeys(sources):
+    for path in listed_in:
         by_owner[uploads[path].account if path in uploads else path].append(path)
-    names = names_of(sources) | names_of(paths)
-    namesakes = Counter(owner.name if isinstance(owner, Account) else names[owner] for owner in by_owner)
-    submissions = []
+    found = []
     for owner, entries in by_owner.items():
-        aliases = [alias for path in entries for alias in (names[path], *_file_names(path))]
+        path = listed_in[entries[0]]
+        aliases = [alias for entry in entries for alias in _file_names(entry, is_given=entry == path)]
         if isinstance(owner, Path):
+            place = Path(os.path.abspath(path if owner == path else path / owner.name))
+            source = Source(place, os.path.isfile(owner), aliases=tuple(aliases))
             problem, fault = errors.get(owner, ("", Fault.SUBMISSION))
-            submissions.append(Submission(names[owner], owner, aliases=tuple(aliases), problem=problem, fault=fault))
+            found.append((source, Submission(owner.name, owner, aliases=source.aliases, problem=problem, fault=fault)))
             continue
-        qualified = f"{owner.name}_{owner.id}"
-        files = {path: uploads[path] for path in entries if uploads[path].file is not None}
-        listed_as = {labels.get(path) for path in files}
-        if len(listed_as) == 1 and (label := listed_as.pop()):  # A listed path that is one submission keeps its name.
-            name = names[label]
-        else:
-            name = owner.name if owner.name and namesakes[owner.name] == 1 else qualified
-        account = owner._replace(id_is_certain=not all(uploads[path].has_second_reading for path in entries))
-        submission = Submission(name, aliases=(*aliases, owner.name, qualified, owner.id), account=account)
+        files = {entry: uploads[entry] for entry in entries if uploads[entry].file is not None}
+        holders = {listed_in[entry] for entry in files}
+        path = min(holders, default=path)
+        account = owner._replace(id_is_certain=not all(uploads[entry].has_second_reading for entry in entries))
+        aliases += [owner.name, f"{owner.name}_{owner.id}", owner.id]
+        is_whole = len(holders) == 1 and path in whole
+        source = Source(Path(os.path.abspath(path)), os.path.isfile(path), account, is_whole, tuple(aliases))
+        submission = Submission(owner.name, aliases=source.aliases, account=account)
         if not errors.keys().isdisjoint(entries):
-            submissions.append(replace(submission, problem=_TOO_LONG))
+            found.append((source, replace(submission, problem=_TOO_LONG)))
             continue
-        with concerning(name):
-            submissions.append(_assemble(submission, files, scratch))
-    return submissions
+        with concerning(owner.name):
+            found.append((source, _assemble(submission, files, scratch)))
+    return found
 
 
-def names_of(paths: Sequence[Path]) -> dict[Path, str]:
+def names_of(sources: Sequence[Source]) -> list[str]:
+    """Name the submissions of a class after their paths, or else after their accounts."""
+    files = {source.path for source in sources if source.is_file}
+    by_path = _distinct_names([*{source.path for source in sources if source.is_whole}], files)
+    namesakes = Counter(source.account.name if source.account else by_path[source.path] for source in sources)
+    names = []
+    for path, _, account, is_whole, _ in sources:
+        if is_whole or not account:
+            names.append(by_path[path])
+        else:
+            names.append(
+                account.name if account.name and namesakes[account.name] == 1 else f"{account.name}_{account.id}"
+            )
+    return names
+
+
+def _distinct_names(paths: Sequence[Path], files: Collection[Path]) -> dict[Path, str]:
     """Name each path after its file or folder or, if that is ambiguous, after the part that sets it apart."""
-    absolute = [Path(os.path.abspath(path)) for path in dict.fromkeys(paths)]
-    while len(set(absolute)) > 1 and len({path.name for path in absolute}) == 1:
-        absolute = [path.parent for path in absolute]
-    names = [stem(path.name) if os.path.isfile(path) else path.name for path in absolute]
-    for depth in range(1, max(len(path.parts) for path in absolute) + 1):
-        longer = ["/".join(path.parts[-depth:]) for path in absolute]
+    distinct = paths
+    while len(distinct) > 1 and len({path.name for path in distinct}) == 1:
+        distinct = [path.parent for path in distinct]
+    names = [stem(path.name) if path in files else path.name for path in distinct]
+    for depth in range(1, max((len(path.parts) for path in distinct), default=0) + 1):
+        longer = ["/".join(path.parts[-depth:]) for path in distinct]
         counts = Counter(names)
         names = [name if counts[name] == 1 else other for name, other in zip(names, longer, strict=True)]
-    return dict(zip(dict.fromkeys(paths), names, strict=True))
+    return dict(zip(paths, names, strict=True))
 
 
-def _file_names(path: Path) -> tuple[str, ...]:
-    return str(path), path.name, stem(path.name) if os.path.isfile(path) else path.name
+def _file_names(path: Path, is_given: bool) -> tuple[str, ...]:
+    names = path.name, stem(path.name) if os.path.isfile(path) else path.name
+    return (str(path), *names) if is_given else names
 
 
 def _parse_all(paths: Collection[Path]) -> dict[Path, Upload]:

@@ -47,6 +47,8 @@ class Match(NamedTuple):
     """Why no submission is certain, although some may be the student's."""
     candidates: tuple[int, ...] = ()
     """The indexes of those submissions."""
+    has_several: bool = False
+    """Whether the only doubt is which of the student's own submissions counts."""
 
 
 class _Claim(NamedTuple):
@@ -83,7 +85,7 @@ def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
         return Match()
     if len(doubts) > 1:
         names = listed(submissions[index].name for index in doubts)
-        return Match(None, f"several submissions match this student: {names}", tuple(doubts))
+        return Match(None, f"several submissions match this student: {names}", tuple(doubts), not any(doubts.values()))
     ((index, doubt),) = doubts.items()
     return Match(None, doubt, (index,)) if doubt else Match(index)
 

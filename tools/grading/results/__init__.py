@@ -1,10 +1,14 @@
 """From marks to what people read.
 
 scoring                          runs all tests and adds up the marks
-marksheet, attention             one row per student, and what the teacher should check
+attention                        what the teacher should check, and which doubts withhold a mark
+record, works                    the record of a class's marks, from which every output is made
+record_files, typed_json         store it beside the outputs
+latest, marksheet                name and match its work, and give each student a row
+hand_marks                       reads the teacher's changes from the CSV file
 gradebook                        fills in a Canvas or Moodle export
-outputs, earlier                 write the results, and decide which earlier ones stay
-entries, pages                   read earlier result files and pages
+course                           takes one run through these steps
+outputs                          writes the results, unless that would destroy something
 reporters, feedback              text, JSON, CSV and CI formats; a student's HTML page
 explain                          explains correct answers from a run of Daadkvs
 

@@ -2,38 +2,44 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 
 from base.system.display import listed
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import NOTHING, Mark
+from tools.grading.judging.marking import Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
 _MAX_NAMES = 3
 
-_MISSING_SOFTWARE = re.compile(
-    r"No module named|cannot import name .*/lib(64)?/python|Cannot find (module|package)|cannot load such file|"
-    r"Can't locate \S+ in @INC|NoClassDefFoundError|UnsupportedClassVersionError|error while loading shared libraries|"
-    r"command not found|\d: \S+: not found|env: \S+: No such file|multiprocessing doesn't fork|could not be started"
-)
+NO_ANSWER = "it answered no get"
 
 
 def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
     """Say why the lost points may not be the author's fault, so that there is no mark, or return ""."""
     failed = [test for test in tests if test.share < 1]
-    has_no_answer_right = bool(failed) and not any(map(_has_right_answer, tests))
-    silent = [mark for test in failed for mark in test.marks if _lacks_answers(mark)]
-    causes = [note for mark in silent for note in mark.notes if _MISSING_SOFTWARE.search(note)]
-    causes += [mark.environment_cause for mark in silent if mark.environment_cause and has_no_answer_right]
-    if causes:
-        return _blame_setup(causes[0])
+    if silent := _tests_without_answers(tests):
+        visible = [test for test in silent if test.case.settings.visibility == "visible"]  # Students read this too.
+        return _with_error(NO_ANSWER, [test.shown.for_student() for test in visible])
     if failed and submission.doubts:
         return "; ".join(submission.doubts)
-    if has_no_answer_right and submission.guess:
-        return f"no test passed, so check that the intended program ran. {submission.guess}"
+    if failed and submission.guess and not any(map(_has_right_answer, tests)):
+        return _check_guess(submission)
     return ""
+
+
+def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
+    """Return the tests with a get, if the program has answered none of them."""
+    asking = [test for test in tests if any(question.key is not None for question in test.case.questions)]
+    return [] if any(test.has_answers for test in asking) else asking
+
+
+def _with_error(text: str, marks: Sequence[Mark]) -> str:
+    return ". ".join([text, *[" ".join(mark.notes) for mark in marks if mark.notes][:1]])
+
+
+def _check_guess(submission: Submission) -> str:
+    return f"no test passed, so check that the intended program ran. {submission.guess}"
 
 
 def _has_right_answer(test: CaseResult) -> bool:
@@ -41,25 +47,19 @@ def _has_right_answer(test: CaseResult) -> bool:
     return test.share > 0 and len(test.shown.differences) < len(test.case.awaited)
 
 
-def _lacks_answers(mark: Mark) -> bool:
-    """Check whether a run has left questions open. One that answers them all is judged, whatever it logs."""
-    is_missing = any(difference.got == NOTHING for difference in mark.differences)
-    return not mark.correct and (not mark.output or is_missing or any(one.unanswered for one in mark.violations))
-
-
-def _blame_setup(cause: str) -> str:
-    return f"the setup may be at fault. {cause}"
-
-
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield what the teacher should check about a submission and its results, each as a clause."""
     marks = [mark for test in tests for mark in test.marks]
-    if reason := doubt(submission, tests):
+    cause = next((mark.environment_cause for mark in marks if mark.environment_cause), "")
+    if silent := _tests_without_answers(tests):
+        yield (error := _with_error(NO_ANSWER, [test.shown for test in silent]))
+        cause = "" if cause in error else cause
+        yield from [_check_guess(submission)] if submission.guess else []
+    elif reason := doubt(submission, tests):
         yield reason
-    else:
-        yield from submission.doubts
-        if cause := next((mark.environment_cause for mark in marks if mark.environment_cause), ""):
-            yield _blame_setup(cause)
+    yield from (one for one in submission.doubts if silent or one not in reason)
+    if cause:
+        yield f"the setup may be at fault. {cause}"
     has_points = any(test.score for test in tests)
     if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):
         yield "it never started another process, so check that it has real servers and clients"

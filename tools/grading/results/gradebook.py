@@ -1,4 +1,9 @@
-"""Fills the grades into a Canvas gradebook or a Moodle grading worksheet, leaving every other cell as it is."""
+"""Fills the grades into a Canvas gradebook or a Moodle grading worksheet, leaving every other cell as it is.
+
+A cell changes only for a mark that is newer than it. An export doesn't say how old a cell is, so the record remembers
+each student's last mark, and the cells that are known to be no newer: the one that the mark replaced, and our own
+earlier grades. Any other cell was changed on the platform. It stays until the mark changes.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +11,12 @@ import codecs
 import csv
 import io
 import re
-from collections.abc import Iterator
+from collections.abc import Mapping
 from decimal import Decimal
-from pathlib import Path
+from typing import NamedTuple
 
 from base.system.display import listed
-from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise, read_roster
+from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise
 
 _CANVAS_ASSIGNMENT = re.compile(r"(?P<title>.*) \((?P<id>\d+)\)")
 
@@ -29,6 +34,16 @@ _CANVAS_NUMBER = re.compile(
     r"(?:(?P<thousands>(?P<separator>[.,'\s])[0-9]{3}(?=.))?(?!(?P=separator))(?P<point>[.,])(?P<decimals>[0-9]{1,2}))?"
 )
 """Canvas writes two decimals, which a spreadsheet may drop, and may group digits. So 1.000 can't be read."""
+
+
+class Entered(NamedTuple):
+    """What the record remembers of one cell."""
+
+    score: float
+    older: tuple[str, ...]
+    """The contents that this score may replace."""
+    exported: str
+    """The content in the last export."""
 
 
 class Gradebook:
@@ -52,8 +67,14 @@ class Gradebook:
             source, syntax = "Maximum grade", _MOODLE_NUMBER
             cells = {_cell(roster.rows[student.row], column) for student in roster.students()}
         self._syntax = syntax
-        self.earlier_marks: dict[Student, bool] = {}
-        """Whether each student of an earlier upload has a grade there. Those with 0 are left out."""
+        self._assignment = (
+            header["id"] if (header := _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])) else ""
+        )
+        self._is_own_upload = False
+        self.entered: dict[str, Entered] = {}
+        """What to remember for the next run, by assignment and student."""
+        self.replaced: dict[Student, str] = {}
+        """A sentence for each grade that was overwritten, other than our own."""
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
         self._decimal_point = (number and number["point"]) or "."
         self.maximum = _value(number) if number else Decimal(0)
@@ -74,58 +95,43 @@ class Gradebook:
         """Whether any cell differs from the export."""
         return self._rows != self._roster.rows
 
-    def keep(self, path: Path) -> None:
-        """Start from the grades in an earlier upload. Raises RosterError if some of them have no place in this one."""
-        try:
-            upload = read_roster(path)
-        except RosterError:  # a file of another kind
-            return
-        students = {student.id: student for student in self._roster.students()}
-        own_title = self._roster.columns[self._column]
-        columns = {title: column for column, title in enumerate(self._roster.columns)}
-        cells: dict[Student, str] = {}
-        for title, former, cell in _grade_cells(upload):
-            student = students.get(former.id) if upload.kind is self._roster.kind else None
-            if student and title == own_title:
-                cells[student] = cell
-            elif cell and not (student and title in columns and _cell(self._rows[student.row], columns[title])):
-                raise RosterError(
-                    f"{path}: it has a grade for {former.name} that {self._roster.path} lacks, perhaps from another "
-                    "assignment; move it away, or write to another path"
-                )
-        if path.samefile(self._roster.path) and not any(map(self._number, cells.values())):  # a fresh export
-            return
-        for student, cell in cells.items():
-            if self._number(cell) != 0:
-                self.earlier_marks[student] = bool(cell)
-            if cell and not self._obstacle(student):
-                self._set(student, cell)
+    def recall(self, entered: Mapping[str, Entered], is_own_upload: bool) -> None:
+        """Continue after earlier uploads. An export that *is_own_upload* doesn't show what has reached the platform."""
+        self.entered, self._is_own_upload = dict(entered), is_own_upload
 
-    def enter(self, student: Student, score: float) -> str:
-        """Enter a score, scaled to `maximum`. Return why the cell was left unchanged, or "" if it wasn't."""
+    def enter(self, student: Student, score: float, is_current: bool = True, is_missing: bool = False) -> str:
+        """Enter a score, scaled to `maximum`. Return why the cell was left unchanged, or "" if it wasn't.
+
+        A score that *is_current* comes from this run, so it is newer than the export if it has changed. The 0 of a
+        student whose work *is_missing* replaces no grade but our own.
+        """
+        cell = self._exported(student)
+        if is_missing and cell.upper() in _EXEMPT:
+            return f"nothing was handed in, but the cell is {cell}"
         if obstacle := self._obstacle(student):
             return obstacle
         grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
-        self._set(student, str(min(grade, self.maximum)).replace(".", self._decimal_point))
+        if score <= self._points or self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
+            grade = min(grade, self.maximum)
+        key, old, new = f"{self._assignment}/{student.id}", self._plain(cell), _spelled(grade)
+        last = self.entered.get(key)
+        older = last.older if last else ()
+        if old == new and last and last.exported != old and not self._is_own_upload:
+            older = ()  # The grade has arrived, so going back to an older one is a change too.
+        elif old != new and old not in older:
+            if cell and is_missing:
+                return f"nothing was handed in, but the cell is {cell}"
+            if last and last.score == score:
+                self.entered[key] = Entered(score, (new,), old)
+                return f"its grade was changed to {cell or 'nothing'} after the mark of {score:g} was entered"
+            if cell and not is_current:
+                return f"its grade of {cell} may be newer than the mark of {score:g}; grade it again to replace that"
+            if cell:
+                self.replaced[student] = f"the gradebook had {cell}, which was replaced by {self._format(grade)}"
+        exported = last.exported if last and self._is_own_upload else old
+        self.entered[key] = Entered(score, tuple(dict.fromkeys((*older, old, new))), exported)
+        self._set(student, cell if is_missing and old == new else self._format(grade))
         return ""
-
-    def enter_missing(self, student: Student) -> str:
-        """Enter 0 for a student who handed in nothing. Return why the cell was left unchanged, or "" if it wasn't."""
-        if old := _cell(self._rows[student.row], self._column):
-            return "" if self._number(old) == 0 else f"nothing was handed in, but the cell is {old}"
-        return self.enter(student, 0)
-
-    def withdraw(self, student: Student) -> None:
-        """Remove what an earlier upload had in a student's cell."""
-        self._set(student, _cell(self._roster.rows[student.row], self._column))
-
-    def replacement(self, student: Student) -> str:
-        """Say which grade of the export was replaced by a different one, or return ""."""
-        old, new = (_cell(rows[student.row], self._column) for rows in (self._roster.rows, self._rows))
-        if not old or old == new:
-            return ""
-        is_equal = self._number(old) is not None and self._number(old) == self._number(new)
-        return "" if is_equal else f"the gradebook had {old}, which was replaced by {new}"
 
     def to_text(self) -> str:
         """Return the upload in the form that both platforms read: with the header first, and no tabs or short rows."""
@@ -138,7 +144,7 @@ class Gradebook:
 
     def _obstacle(self, student: Student) -> str:
         """Say why a student's cell must stay as it was exported, or return ""."""
-        if (cell := _cell(self._roster.rows[student.row], self._column)).upper() in _EXEMPT:
+        if (cell := self._exported(student)).upper() in _EXEMPT:
             return f"it was graded, but the cell is {cell}"
         return "Moodle says that this grade can't be changed, and would skip the row" if student.is_locked else ""
 
@@ -147,18 +153,20 @@ class Gradebook:
         row += [""] * (self._column + 1 - len(row))
         row[self._column] = grade
 
-    def _number(self, cell: str) -> Decimal | None:
+    def _exported(self, student: Student) -> str:
+        return _cell(self._roster.rows[student.row], self._column)
+
+    def _format(self, grade: Decimal) -> str:
+        return str(grade).replace(".", self._decimal_point)
+
+    def _plain(self, cell: str) -> str:
+        """Spell equal grades alike."""
         number = self._syntax.fullmatch(cell)
-        return _value(number) if number else None
+        return _spelled(_value(number)) if number else cell
 
 
-def _grade_cells(roster: Roster) -> Iterator[tuple[str, Student, str]]:
-    """Yield the column title, the student and the content of each cell for a grade."""
-    titles = roster.columns
-    is_canvas = roster.kind is RosterKind.CANVAS
-    columns = _canvas_assignments(roster) if is_canvas else [at for at, title in enumerate(titles) if title == "grade"]
-    for student in roster.students():
-        yield from ((titles[column], student, _cell(roster.rows[student.row], column)) for column in columns)
+def _spelled(grade: Decimal) -> str:
+    return f"{grade.normalize():f}"
 
 
 def _value(number: re.Match[str]) -> Decimal:

@@ -1,28 +1,31 @@
-"""Assigns the results of submissions to students, and collects what the teacher should check by hand."""
+"""Names and matches all work in a record, and gives each row its mark. Also collects what the teacher should check."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from base.system.display import listed
 from tools.grading.intake.owners import NO_SUBMISSION, Match, match_students
 from tools.grading.intake.platforms import Platform
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
-from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.intake.submissions import Fault
 from tools.grading.judging.case import Case
-from tools.grading.results.attention import concerns, doubt
-from tools.grading.results.earlier import NOTHING_HANDED_IN, key_of
+from tools.grading.results.attention import NO_ANSWER
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.reporters import made_unique
-from tools.grading.results.scoring import SubmissionResult, advice_of, result_of
+from tools.grading.results.latest import latest_works, named, student_keys
+from tools.grading.results.record import HandMark, Record, Subject, WrittenRow
+from tools.grading.results.reporters import csv_rows, made_unique
+from tools.grading.results.scoring import SubmissionResult, total_points
+from tools.grading.results.works import Result, Work, in_doubt
+from tools.grading.running.grader_failures import BUG
+
+_NOTHING_HANDED_IN = Result(problem="nothing was handed in", fault=Fault.EMPTY)
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
 _MAY_BE_UNMATCHED = "no work was found, but a submission that matches no row may be this student's"
-_NOT_AGAIN = "it was not graded in this run"
-_UNFINISHED = "the run was stopped before it was graded"
 _ANONYMOUS = (
     "The download comes from Canvas's anonymous grading, which hides whose work each file is, so it can't fill a "
     "gradebook. Download the submissions again once Canvas shows the names."
@@ -32,220 +35,277 @@ _ANONYMOUS = (
 @dataclass
 class _Row:
     name: str
-    submission: int
-    """An index into `Marksheet.submissions`."""
+    work: int | None
+    """An index into `Marksheet.works`."""
     student: Student | None = None
+    absence: Result = _NOTHING_HANDED_IN
+    """The result of a student without work."""
+    hand_marks: Sequence[HandMark] = ()
     why_unmatched: str = ""
     """Why a submission has no student, although there is a class list."""
     why_unchanged: str = ""
     """Why the student's gradebook cell was not filled in."""
     replacement: str = ""
     """Which earlier grade in that cell was overwritten."""
-    had_mark: bool = False
-    """Whether an earlier run has left a mark."""
 
 
 class Marksheet:
     """One row per student of the class list, followed by one per submission that is not certainly a student's."""
 
-    def __init__(self, submissions: Sequence[Submission], roster: Roster | None = None) -> None:
-        self.submissions: list[Submission] = []
-        """What to grade, in row order. A team's submission appears once, and a missing one has a placeholder."""
+    def __init__(self, record: Record, cases: Sequence[Case], roster: Roster | None = None) -> None:
+        self.cases = cases
+        self.works, self._instead_of = latest_works(record.works, roster)
+        self.submissions = named(self.works)
+        """The names of the `works`."""
         self.unmatched: list[str] = []
         """The names of the submissions that match no row."""
+        self.record, self._roster = record, roster
         self._rows: list[_Row] = []
-        self._results: dict[int, SubmissionResult] = {}
-        self._placeholders: set[int] = set()
-        platforms = {submission.account.platform for submission in submissions if submission.account}
+        platforms = {work.source.account.platform for work in self.works if work.source.account}
         is_canvas = roster is not None and roster.kind is RosterKind.CANVAS
         self._may_hide_members = is_canvas and Platform.CANVAS in platforms
         self._is_anonymous = is_canvas and platforms == {Platform.ANONYMOUS_CANVAS}
         self._class_problem = _ANONYMOUS if self._is_anonymous else ""  # why no cell at all can be filled in
-        positions: dict[int, int] = {}
-        doubtful: set[int] = set()
-        for student, match in match_students(roster, submissions).items() if roster else ():
-            doubtful.update(match.candidates)
-            if match.submission is None:
-                position = self._add(self._placeholder(student, match))
-                self._placeholders.add(position)
-            elif match.submission in positions:
-                position = positions[match.submission]
-            else:
-                position = positions[match.submission] = self._add(submissions[match.submission])
-            self._rows.append(_Row(student.name, position, student))
-        for index, submission in enumerate(submissions):
-            if index in positions:
+        self._add_rows(match_students(roster, self.submissions) if roster else {})
+        self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
+        self._team_sizes = Counter(row.work for row in self._rows)
+        self._keys = student_keys([row.student for row in self._rows if row.student])
+        self._homeless = self._assign_hand_marks()
+
+    def _add_rows(self, matches: dict[Student, Match]) -> None:
+        for student, match in matches.items():
+            self._rows.append(_Row(student.name, match.submission, student, self._absence(student, match)))
+        matched = {match.submission for match in matches.values()}
+        doubtful = {index for match in matches.values() for index in match.candidates}
+        for index, submission in enumerate(self.submissions):
+            if index in matched:
                 continue
-            row = _Row(submission.name, self._add(submission))
+            self._rows.append(row := _Row(submission.name, index))
             if index in doubtful:
                 row.why_unmatched = "it is not certain whose submission this is"
-            elif roster and not self._is_anonymous:
+            elif self._roster and not self._is_anonymous:
                 row.why_unmatched = "it matches no row of the class list"
                 self.unmatched.append(submission.name)
-            self._rows.append(row)
-        self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
-        if self.unmatched:
-            for position in self._placeholders:
-                self._withhold_zero(position, _MAY_BE_UNMATCHED)
+        for row in self._rows if self.unmatched else ():
+            if row.absence.has_mark:
+                row.absence = in_doubt(_MAY_BE_UNMATCHED)
+
+    def _absence(self, student: Student, match: Match) -> Result:
+        """Return what a student gets without a certain submission."""
+        if match.doubt:
+            return in_doubt(match.doubt)
+        if self._is_anonymous:
+            return in_doubt("no submission can be matched, because the download is anonymous")
+        if _may_have_work(student):
+            return in_doubt(f"no submission was found, but the status in Moodle is {' - '.join(student.status)!r}")
+        if student.may_have_override and not _is_overdue(student):
+            return in_doubt(_NOT_OVERDUE)
+        return in_doubt(_CANVAS_GROUP) if self._may_hide_members else _NOTHING_HANDED_IN
+
+    def _assign_hand_marks(self) -> list[HandMark]:
+        """Give each row the hand marks about it. Return those about a student who has no such row now."""
+        by_work: defaultdict[str, list[_Row]] = defaultdict(list)
+        for row in self._rows:
+            for identifier in work.ids if (work := self._work(row)) else ():
+                by_work[identifier].append(row)
+        by_student = {key: row for row in self._rows if row.student for key in self._keys[row.student]}
+        homeless: dict[str, HandMark] = {}
+        for mark in self.record.hand_marks:
+            work_id, _, student = mark.subject
+            rows = by_work[work_id]
+            if student:
+                member = by_student.get(student)
+                rows = [member] if member and (not work_id or any(row is member for row in rows)) else []
+                if not rows:
+                    homeless[student] = mark
+            for row in rows:
+                row.hand_marks = (*row.hand_marks, mark)
+        return [mark for mark in homeless.values() if mark.score is not None]
+
+    def due(self) -> list[int]:
+        """Return the indexes of the `works` that this run was given, in the order of their rows."""
+        return [*dict.fromkeys(row.work for row in self._rows if row.work is not None and self._is_due(row))]
+
+    def fill(self, results: Iterable[tuple[int, Result]]) -> Iterator[SubmissionResult]:
+        """Take the results of the `due` works, by their position there, and yield this run's rows as they complete."""
+        due = self.due()
+        waiting, missing = deque(filter(self._is_due, self._rows)), set(due)
+        for position, result in results:
+            index = due[position]
+            self.works[index] = replace(self.works[index], result=result, kept=None).after(self.works[index])
+            missing.remove(index)
+            while waiting and waiting[0].work not in missing:
+                yield self._result(waiting.popleft())
 
     def titles(self) -> list[str]:
         """Return the title that the result of each row will have."""
         return [*made_unique(self._labelled(SubmissionResult(row.name, ()), row).title for row in self._rows)]
 
-    def recall(self, marks: Mapping[str, bool], gradebook: Gradebook | None) -> None:
-        """Give no 0 to a missing student whom an earlier run has seen. *marks* says, by key, who got a mark then."""
-        cells = gradebook.earlier_marks if gradebook else {}
-        for title, row in zip(self.titles(), self._rows, strict=True):
-            found = [marks.get(key_of(title)), cells.get(row.student) if row.student else None]
-            row.had_mark = any(found)
-            if row.submission in self._placeholders and found != [None, None]:
-                self._withhold_zero(row.submission, _NOT_AGAIN)
+    def results(self, only_due: bool = False) -> list[SubmissionResult]:
+        """Return the results of all rows, or leave out the work that this run wasn't given."""
+        return [self._result(row) for row in self._rows if not only_due or self._is_due(row)]
 
-    def graded(self, is_final: bool) -> set[str]:
-        """Return the titles, and the names of their submissions, that have a mark from this run or may get one."""
-        names = set()
-        for title, row in zip(self.titles(), self._rows, strict=True):
-            submission = self.submissions[row.submission]
-            has_mark = not submission.problem or submission.fault is Fault.EMPTY
-            if (
-                has_mark
-                and row.submission not in self._placeholders
-                and (row.submission in self._results or not is_final)
-            ):
-                names |= {title, submission.name}
-        return names
+    def table(self) -> tuple[WrittenRow, ...]:
+        """Return the rows of the CSV file, each with what it is about."""
+        header, points, *cells = csv_rows(self.results(), self.cases)
+        rows = zip(cells, self._rows, strict=True)
+        about = (WrittenRow(cells, self._subject(row), row.student is not None) for cells, row in rows)
+        return WrittenRow(header), WrittenRow(points), *about
 
-    @property
-    def has_progress(self) -> bool:
-        """Whether any program has finished all tests."""
-        return any(result.cases for result in self._results.values())
+    def problems(self) -> list[str]:
+        """Describe the submissions that have an error."""
+        pairs = zip(self.submissions, self.works, strict=True)
+        return errors_of((submission.name, work.result.problem, work.result.fault) for submission, work in pairs)
 
-    def fill(self, results: Iterable[tuple[int, SubmissionResult]]) -> Iterator[SubmissionResult]:
-        """Take the results of `submissions` in any order, and yield those of the rows in theirs, once they are known.
+    def depends_on(self, ids: set[str]) -> list[str]:
+        """Return the titles whose marks come from one of these works, which this run wasn't given."""
+        return [
+            title
+            for title, row in zip(self.titles(), self._rows, strict=True)
+            if (work := self._work(row)) and not self._is_due(row) and not row.why_unmatched
+            if not ids.isdisjoint(work.ids) and not self._hand_mark(row)
+        ]
 
-        The rows that only stand for an earlier mark are left out.
+    def settle(self, gradebook: Gradebook | None = None) -> None:
+        """Finish a run whose results are all known: drop the replaced hand marks, and fill in the gradebook.
+
+        `attention` then lists both, and the students whose cells were left unchanged.
         """
-        waiting = deque(self._rows)
-        for index, result in results:
-            submission = self.submissions[index]
-            if result.problem != submission.problem:
-                self.submissions[index] = submission.ungraded(result.problem)
-            elif reason := doubt(submission, result.cases):
-                self.submissions[index] = replace(submission, problem=reason, fault=Fault.REVIEW)
-            self._results[index] = result
-            while waiting and waiting[0].submission in self._results:
-                if not self._is_kept(row := waiting.popleft()):
-                    yield self._result(row)
+        assigned = {mark for row in self._rows for mark in row.hand_marks}
+        obsolete = assigned.difference(*(self._current_hand_marks(row)[-1:] for row in self._rows))
+        hand_marks = tuple(mark for mark in self.record.hand_marks if mark not in obsolete)
+        self.record = replace(self.record, hand_marks=hand_marks)
+        if gradebook:
+            self._class_problem = self._class_problem or gradebook.problem
+            for row in () if self._class_problem else self._rows:
+                if row.student:
+                    row.why_unchanged = self._enter(row, row.student, gradebook)
+                    row.replacement = gradebook.replaced.get(row.student, "")
+            self.record = replace(self.record, entered=gradebook.entered)
 
-    def give_up(self, cases: Sequence[Case]) -> None:
-        """Leave the unfinished submissions without a mark."""
-        for index, submission in enumerate(self.submissions):
-            if index not in self._results:
-                if not submission.problem:
-                    submission = self.submissions[index] = replace(submission, problem=_UNFINISHED, fault=Fault.REVIEW)
-                self._results[index] = result_of(submission, (), cases)
-
-    def results(self, with_kept: bool = True) -> list[SubmissionResult]:
-        """Return the results of the filled rows, if wanted also of those that only stand for an earlier mark."""
-        return [self._result(row) for row in self._rows if with_kept or not self._is_kept(row)]
-
-    def enter_into(self, gradebook: Gradebook) -> None:
-        """Enter each certain mark of the filled rows. `attention` then lists the other students."""
-        self._class_problem = self._class_problem or gradebook.problem
-        if self._class_problem:
-            return
-        for row in self._rows:
-            if row.student is None:
-                continue
-            result = self._result(row)
-            if result.cases:
-                row.why_unchanged = gradebook.enter(row.student, result.score)
-            elif result.has_mark:
-                row.why_unchanged = gradebook.enter_missing(row.student)
-            elif not self._is_kept(row):
-                row.why_unchanged = result.problem
-                if not (row.had_mark or result.is_placeholder or result.problem == _UNFINISHED):
-                    gradebook.withdraw(row.student)  # A 0 may be from before the work was handed in.
-            row.replacement = gradebook.replacement(row.student)
+    def _enter(self, row: _Row, student: Student, gradebook: Gradebook) -> str:
+        result = self._result(row)
+        if not result.has_mark:
+            return result.problem
+        is_current = self._is_due(row) or any(mark.time == self.record.time for mark in row.hand_marks)
+        is_missing = result.is_empty and result.hand_mark is None
+        return gradebook.enter(student, result.score, is_current, is_missing)
 
     def attention(self, without_errors: bool = False) -> Iterator[str]:
-        """Yield a line for each filled row that has no mark, or one that should be checked or wasn't entered.
+        """Yield a line for each row that has no mark, or one that should be checked or wasn't entered.
 
-        *without_errors* leaves out errors and `unmatched` submissions, for a caller that has reported those.
+        *without_errors* leaves out this run's errors and `unmatched` submissions, for a caller that has reported those.
         """
-        if self._class_problem:
-            yield self._class_problem
-        spellings: defaultdict[int, set[str]] = defaultdict(set)  # of each submission in a plain class list
+        yield from filter(None, (self._roster and self._roster.encoding_doubt(), self._class_problem))
+        spellings: defaultdict[int | None, set[str]] = defaultdict(set)  # of each submission in a plain class list
         for row in self._rows:
-            spellings[row.submission].add(row.student.submission if row.student else "")
+            spellings[row.work].add(row.student.submission if row.student else "")
         for row in self._rows:
-            submission, result = self.submissions[row.submission], self._results[row.submission]
-            reasons = [
-                *concerns(submission, result.cases),
-                row.replacement,
-                "" if without_errors else row.why_unmatched,
-            ]
-            is_reported = without_errors and submission.fault is not Fault.REVIEW and not row.had_mark
-            is_explained = is_reported or self._is_kept(row) or (self._is_anonymous and row.student)
-            if submission.problem and submission.fault is not Fault.EMPTY and not is_explained:
-                reasons.append(submission.problem)
-                reasons += [f"the tests alone would give {result.score:g} points"] if result.score else []
-                reasons += ["its earlier mark was kept"] if row.had_mark else []
-            if len(cells := spellings[row.submission]) > 1:
+            result = self._result(row)
+            reasons = [*self._concerns(row, result, without_errors), *self._about_hand_marks(row), row.replacement]
+            reasons.append("" if without_errors else row.why_unmatched)
+            if row.work is not None and len(cells := spellings[row.work]) > 1:
                 reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
+            if row.work in self._instead_of:
+                reasons.append(self._instead_of[row.work])
             if row.student and result.cases and _is_unfinished(row.student):
                 reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
             if any(reasons) or row.why_unchanged:
-                text = "; ".join(filter(None, dict.fromkeys([*reasons, row.why_unchanged])))
-                yield f"{self._labelled(result, row).title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
+                reasons += [] if any(reasons) and row.why_unchanged.startswith(NO_ANSWER) else [row.why_unchanged]
+                text = "; ".join(filter(None, dict.fromkeys(reasons)))
+                yield f"{result.title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
+        for mark in self._homeless:
+            whose = f"the hand mark {mark.score:g} for the {mark.subject.student}"
+            yield f"{whose} is in no output, because no row has that student with the same work"
+
+    def _concerns(self, row: _Row, result: SubmissionResult, without_errors: bool) -> list[str]:
+        """List the doubts about a row's work, unless the teacher has settled them with a hand mark."""
+        if result.hand_mark is not None and not result.is_kept:
+            return []
+        found = self._found(row)
+        is_reported = without_errors and found.fault is not Fault.REVIEW and self._is_due(row) and not result.is_kept
+        is_explained = is_reported or (self._is_anonymous and row.student) or found.problem.startswith(NO_ANSWER)
+        problem = [] if found.has_mark or is_explained else [found.problem]
+        return [*problem, *found.concerns, *["its earlier mark was kept"] * result.is_kept]
+
+    def _about_hand_marks(self, row: _Row) -> Iterator[str]:
+        replaced = [mark.score for mark in row.hand_marks if self._is_replaced(mark, row)]
+        if replaced and replaced[-1] is not None:
+            yield f"its new work replaces the hand mark {replaced[-1]:g}"
+        if (mark := self._hand_mark(row)) and mark.score is not None:
+            if mark.out_of != (points := total_points(self.cases)):
+                yield f"its hand mark {mark.score:g} was given when the tests were worth {mark.out_of:g} points"
+            elif mark.score > points:
+                yield f"its hand mark {mark.score:g} is more than the tests' {points:g} points"
+
+    def _work(self, row: _Row) -> Work | None:
+        return None if row.work is None else self.works[row.work]
+
+    def _found(self, row: _Row) -> Result:
+        return work.result if (work := self._work(row)) else row.absence
+
+    def _is_due(self, row: _Row) -> bool:
+        """Check whether this run was given a row's work, or the row has none."""
+        return row.work is None or self.works[row.work].time == self.record.time
+
+    def _subject(self, row: _Row) -> Subject:
+        work = self._work(row)
+        student = self._keys[row.student][0] if row.student and (not work or self._team_sizes[row.work] > 1) else ""
+        return Subject(work.ids[0], work.digest, student) if work else Subject("", "", student)
+
+    def _is_for_other_work(self, mark: HandMark, row: _Row) -> bool:
+        return mark.subject.digest != self._subject(row).digest
+
+    def _is_replaced(self, mark: HandMark, row: _Row) -> bool:
+        """Check for new work with a mark of its own. Until it has one, the hand mark is kept like any other."""
+        return self._is_for_other_work(mark, row) and self._found(row).has_mark
+
+    def _current_hand_marks(self, row: _Row) -> list[HandMark]:
+        return [mark for mark in row.hand_marks if not self._is_replaced(mark, row)]
+
+    def _hand_mark(self, row: _Row) -> HandMark | None:
+        marks = self._current_hand_marks(row)
+        return marks[-1] if marks and marks[-1].score is not None else None
 
     def _result(self, row: _Row) -> SubmissionResult:
-        """Return a row's result as the outputs show it: without points if they are in doubt."""
-        result = self._results[row.submission]
-        if problem := self.submissions[row.submission].problem:
-            result = replace(result, cases=(), problem=problem, is_placeholder=row.submission in self._placeholders)
-            result = replace(result, advice=advice_of(self.submissions[row.submission]))
-        return self._labelled(result, row)
-
-    def _is_kept(self, row: _Row) -> bool:
-        """Check whether this run has nothing to say about a student who has an earlier mark."""
-        return row.had_mark and row.submission in self._placeholders
-
-    def _withhold_zero(self, position: int, reason: str) -> None:
-        if (submission := self.submissions[position]).fault is Fault.EMPTY:
-            self.submissions[position] = replace(submission, problem=reason, fault=Fault.REVIEW)
-
-    def _add(self, submission: Submission) -> int:
-        self.submissions.append(submission)
-        return len(self.submissions) - 1
-
-    def _placeholder(self, student: Student, match: Match) -> Submission:
-        """Stand in for the submission of a student who has none for certain."""
-        if match.doubt:
-            return Submission(student.name, problem=match.doubt, fault=Fault.REVIEW)
-        if self._is_anonymous:
-            problem = "no submission can be matched, because the download is anonymous"
-            return Submission(student.name, problem=problem, fault=Fault.REVIEW)
-        if _may_have_work(student):
-            problem = f"no submission was found, but the status in Moodle is {' - '.join(student.status)!r}"
-            return Submission(student.name, problem=problem, fault=Fault.REVIEW)
-        if student.may_have_override and not _is_overdue(student):
-            return Submission(student.name, problem=_NOT_OVERDUE, fault=Fault.REVIEW)
-        if self._may_hide_members:
-            return Submission(student.name, problem=_CANVAS_GROUP, fault=Fault.REVIEW)
-        return Submission(student.name, problem=NOTHING_HANDED_IN, fault=Fault.EMPTY)
+        """Return a row's result as the outputs show it."""
+        found, mark = self._found(row), self._hand_mark(row)
+        judged = (work.judged if (work := self._work(row)) else None) or found
+        result = SubmissionResult(
+            row.name,
+            judged.case_results(self.cases),
+            found.problem,
+            found.notes,
+            found.built,
+            total_points(self.cases),
+            is_empty=found.fault is Fault.EMPTY,
+            advice=found.advice,
+            hand_mark=mark.score if mark else None,
+            is_kept=self._is_for_other_work(mark, row) if mark else judged is not found,
+        )
+        return self._labelled(replace(result, notes=(*filter(None, [result.remark]), *result.notes)), row)
 
     def _labelled(self, result: SubmissionResult, row: _Row) -> SubmissionResult:
         """Label the result of a row's submission with the row's student."""
         student = row.student
         if student is None:
-            account = self.submissions[row.submission].account
+            account = work.source.account if (work := self._work(row)) else None
             return replace(result, id=account.id if account else "")
         login = next(iter(student.logins), "")
         is_shared = self._name_counts[normalise(row.name)] > 1
         qualifier = (login or student.id or student.submission or f"row {student.row + 1}") if is_shared else ""
         notes = (*result.notes, *(_notes_of_status(student) if result.cases else ()))
         return replace(result, name=row.name, id=student.id, login=login, qualifier=qualifier, notes=notes)
+
+
+def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:
+    """Describe the problems that are errors, given with their submissions. One of the machine appears once, alone."""
+    errors = [
+        problem if fault is Fault.SETUP and problem != BUG else f"{submission}: {problem}"
+        for submission, problem, fault in problems
+        if problem and fault in (Fault.SUBMISSION, Fault.SETUP)
+    ]
+    return list(dict.fromkeys(errors))
 
 
 def _may_have_work(student: Student) -> bool:

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import count
 from typing import Any
-from xml.etree import ElementTree
 
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
@@ -34,9 +33,6 @@ FORMATS = {
 }
 """The formats of `render`. Each is an option of `grade`, with this help text."""
 
-LABEL = "daadkvs"
-"""The name under which a format carries a student's `label`."""
-
 
 def render(
     format_name: str,
@@ -46,20 +42,15 @@ def render(
     problems: Sequence[str],
     suite: str,
 ) -> str:
-    """Format the results in one of the `FORMATS`, for the file *path*. *suite* is the stamp of the *cases*."""
+    """Format the results in one of the `FORMATS`, for the file *path*. *suite* is the digest of the *cases*."""
     formatters: dict[str, Callable[[], str]] = {
         "json": lambda: json.dumps(to_dict(results, problems) | {"suite": suite}, indent=1) + "\n",
-        "csv": lambda: to_csv(results, cases, suite),
-        "junit": lambda: junit(results, suite),
-        "tap": lambda: tap(results, suite),
+        "csv": lambda: to_csv(results, cases),
+        "junit": lambda: junit(results),
+        "tap": lambda: tap(results),
         "summary": lambda: github(results, os.path.getsize(path) if os.path.isfile(path) else 0),
     }
     return formatters[format_name]()
-
-
-def label(title: str, result: SubmissionResult, suite: str) -> str:
-    """Return one short line that tells a later run whose result this is, for the formats that are hard to read back."""
-    return json.dumps([title[:400], suite, result.has_mark, result.problem[:100]])
 
 
 def made_unique(titles: Iterable[str], key: Callable[[str], str] = str) -> Iterator[str]:
@@ -188,6 +179,8 @@ def _submission(title: str, result: SubmissionResult) -> dict[str, Any]:
         "login": result.login or None,
         "score": result.score if result.has_mark else None,
         "max_score": result.max_score,
+        "by_hand": result.hand_mark is not None,
+        "kept": result.is_kept,
         "seconds": result.seconds,
         "problem": result.problem or None,
         "notes": list(result.notes),
@@ -230,24 +223,24 @@ def _test(result: CaseResult) -> dict[str, Any]:
 # -- CSV ----------------------------------------------------------------------------------------------------
 
 
-def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case], suite: str = "") -> str:
-    """Format a class as CSV: a header, a row with the available points, and one row per submission."""
+def csv_rows(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> list[tuple[str, ...]]:
+    """Return the cells of the CSV file: a header, a row with the available points, and one row per submission."""
     rows: list[list[object]] = [
         ["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"],
-        ["(points)", total_points(cases), *(case.settings.points for case in cases), suite and f"suite {suite}"],
+        ["(points)", total_points(cases), *(case.settings.points for case in cases), ""],
     ]
     for title, result in with_titles(results):
-        scores = [result.score, *([item.score for item in result.cases] or [0] * len(cases))]
-        message = result.problem or " ".join(result.notes)
+        scores: list[object] = [item.score for item in result.cases] or [0 if result.is_empty else ""] * len(cases)
+        message = f"{result.remark} {result.problem}".strip() if result.problem else " ".join(result.notes)
         name = f"'{title}" if _is_converted(title) else _escape_formula(title)
-        rows.append([name, *(scores if result.has_mark else [""] * len(scores)), _escape_formula(message)])
-    return csv_text(rows)
+        rows.append([name, result.score if result.has_mark else "", *scores, _escape_formula(message)])
+    return [tuple(map(str, row)) for row in rows]
 
 
-def csv_text(rows: Iterable[Iterable[object]]) -> str:
-    """Join the rows of a CSV file."""
+def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
+    """Format a class as CSV."""
     buffer = io.StringIO()
-    csv.writer(buffer, lineterminator="\n").writerows(rows)
+    csv.writer(buffer, lineterminator="\n").writerows(csv_rows(results, cases))
     text = buffer.getvalue()
     return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
 
@@ -276,10 +269,10 @@ def _is_converted(name: str) -> bool:
 # -- JUnit XML ----------------------------------------------------------------------------------------------
 
 
-def junit(results: Sequence[SubmissionResult], stamp: str = "") -> str:
+def junit(results: Sequence[SubmissionResult]) -> str:
     """Format the results as JUnit XML, with one test suite per submission."""
     # An optional dependency.
-    from junitparser import Error, Failure, Properties, Property, TestCase, TestSuite
+    from junitparser import Error, Failure, JUnitXml, Properties, Property, TestCase, TestSuite
 
     def failed(case: TestCase, message: str, details: str, has_mark: bool = True) -> TestCase:
         failure = (Failure if has_mark else Error)(one_line(message))
@@ -294,25 +287,17 @@ def junit(results: Sequence[SubmissionResult], stamp: str = "") -> str:
         case.append(properties)  # type: ignore[no-untyped-call]
         return case if result.passed else failed(case, summary(result), "\n".join(failure_details(result)))
 
-    suites = []
+    document = JUnitXml("grading")
     for title, result in with_titles(results):
         suite = TestSuite(one_line(title))
-        suite.add_property(LABEL, label(title, result, stamp))
+        if result.remark:
+            suite.add_property("score", f"{result.score:g}/{result.max_score:g}")
+            suite.add_property("remark", result.remark)
         if result.problem:
             suite.add_testcase(failed(TestCase("submission", one_line(title)), result.problem, "", result.has_mark))
         for item in result.cases:
             suite.add_testcase(tested(title, item))
-        suites.append(ElementTree.fromstring(suite.tostring()))  # type: ignore[no-untyped-call]
-    return junit_text(suites)
-
-
-def junit_text(suites: Iterable[ElementTree.Element]) -> str:
-    """Join the test suites of a JUnit file."""
-    from junitparser import JUnitXml, TestSuite
-
-    document = JUnitXml("grading")
-    for suite in suites:
-        document.add_testsuite(TestSuite.fromstring(ElementTree.tostring(suite, "unicode")))
+        document.add_testsuite(suite)
     buffer = io.BytesIO()
     document.write(buffer)
     return buffer.getvalue().decode("utf-8")
@@ -321,24 +306,21 @@ def junit_text(suites: Iterable[ElementTree.Element]) -> str:
 # -- the Test Anything Protocol -----------------------------------------------------------------------------
 
 
-def tap(results: Sequence[SubmissionResult], suite: str = "") -> str:
-    """Format the results as TAP, with one test point per submission and test."""
-    return tap_text("\n".join(_test_points(*item, suite)) + "\n" for item in with_titles(results))
-
-
-def tap_text(blocks: Iterable[str]) -> str:
-    """Join the parts of a TAP file, and number their test points. Older releases of `prove` reject version 14."""
+def tap(results: Sequence[SubmissionResult]) -> str:
+    """Format the results as TAP, with one test point per submission and test. Old `prove`s reject version 14."""
     numbers = count(1)
-    body, total = re.subn(r"(?m)^((?:not )?ok) \d+", lambda point: f"{point[1]} {next(numbers)}", "".join(blocks))
-    return f"TAP version 13\n1..{total}\n{body}"
+    lines = [line for title, result in with_titles(results) for line in _test_points(title, result, numbers)]
+    return "\n".join(["TAP version 13", f"1..{next(numbers) - 1}", *lines, ""])
 
 
-def _test_points(title: str, result: SubmissionResult, suite: str) -> Iterator[str]:
-    yield f"# {LABEL} {label(title, result, suite)}"
-    if not result.cases:
-        yield f"not ok 0 - {_escape_tap(title)}: {'' if result.has_mark else 'no mark: '}{_escape_tap(result.problem)}"
+def _test_points(title: str, result: SubmissionResult, numbers: Iterator[int]) -> Iterator[str]:
+    title = _escape_tap(title)
+    if result.remark:
+        yield f"# {title}: {result.outcome}. {result.remark}"
+    if result.problem:
+        yield f"not ok {next(numbers)} - {title}: {'' if result.has_mark else 'no mark: '}{_escape_tap(result.problem)}"
     for item in result.cases:
-        yield f"{'ok' if item.passed else 'not ok'} 0 - {_escape_tap(title)}: {_escape_tap(item.case.name)}"
+        yield f"{'ok' if item.passed else 'not ok'} {next(numbers)} - {title}: {_escape_tap(item.case.name)}"
         yield from _diagnosis(item)
 
 

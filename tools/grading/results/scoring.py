@@ -10,6 +10,8 @@ from typing import NamedTuple
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
+from tools.grading.judging.output import ParsedOutput
+from tools.grading.judging.patterns import resemble_answers
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -27,6 +29,8 @@ class CaseResult:
     """One per run."""
     seconds: float
     """The total time of all runs."""
+    has_answers: bool = True
+    """Whether any run printed an answer, right or wrong. Only a `Grader` finds that out."""
 
     @property
     def correct_runs(self) -> int:
@@ -64,7 +68,7 @@ class SubmissionResult:
     name: str
     cases: tuple[CaseResult, ...]
     problem: str = ""
-    """Why it has no `cases`."""
+    """Why it has no `cases`, or only those of earlier work."""
     notes: tuple[str, ...] = ()
     """The adjustments that were needed to run it."""
     built: str = ""
@@ -78,15 +82,17 @@ class SubmissionResult:
     """What sets this student apart from others with the same name. It is empty if the name is unique."""
     is_empty: bool = False
     """Whether the `problem` is that nothing was handed in. That is the only one that earns a mark: 0."""
-    is_placeholder: bool = False
-    """Whether this run was given no work of the student. Such a result replaces no earlier one."""
     advice: tuple[str, ...] = ()
     """Those of the `notes` and the `problem` that are for the teacher, and stay off the student's page."""
+    hand_mark: float | None = None
+    """The teacher's score, which takes the place of the tests'."""
+    is_kept: bool = False
+    """Whether the mark is an earlier one, because the latest work couldn't be judged."""
 
     @property
     def has_mark(self) -> bool:
         """Whether `score` is a mark. If not, no output may show it."""
-        return bool(self.cases) or self.is_empty
+        return bool(self.cases) or self.is_empty or self.hand_mark is not None
 
     @property
     def outcome(self) -> str:
@@ -101,7 +107,14 @@ class SubmissionResult:
     @property
     def score(self) -> float:
         """The points earned."""
-        return round(sum(case.score for case in self.cases), 4)
+        return round(sum(case.score for case in self.cases), 4) if self.hand_mark is None else self.hand_mark
+
+    @property
+    def remark(self) -> str:
+        """A sentence about a mark that doesn't come from the tests of the latest work, or ""."""
+        by_hand = "" if self.hand_mark is None else "The mark was entered by hand."
+        kept = "The mark was kept from an earlier run, because the latest work could not be judged."
+        return f"{by_hand} {kept * self.is_kept}".strip()
 
     @property
     def max_score(self) -> float:
@@ -118,7 +131,7 @@ class SubmissionResult:
         if self.score >= round(percent * self.max_score / 100, 8):  # without the error of floating point
             return True
         surplus = sum((test.share - percent / 100) * test.case.settings.points for test in self.cases)
-        return bool(self.cases) and round(surplus, 8) >= 0
+        return bool(self.cases) and self.hand_mark is None and round(surplus, 8) >= 0
 
 
 def total_points(cases: Sequence[Case]) -> float:
@@ -131,6 +144,12 @@ def input_of(case: Case) -> Input:
     if not case.settings.per_line:
         return Input(case.script)
     return Input(case.script, case.settings.per_line, case.awaited, spare=case.settings.timeout)
+
+
+def has_answers(case: Case, stdout: bytes) -> bool:
+    """Check an output for a line that may be an answer, even a wrong one or one in another format."""
+    output = ParsedOutput(case, stdout)
+    return bool(output.answers) or resemble_answers(case, output.raw)
 
 
 class _Token(NamedTuple):
@@ -162,7 +181,7 @@ class Grader:
 
         If the grader fails, yield the problem instead, and skip the rest of that submission.
         """
-        runs: dict[_Token, list[tuple[Mark, float]]] = {}
+        runs: dict[_Token, list[tuple[Mark, bool, float]]] = {}
         skipped: set[int] = set()
         jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
         for job, run in self._workers.run(jobs):
@@ -171,14 +190,14 @@ class Grader:
                 continue
             done = runs.setdefault(token, [])
             try:
-                done.append((self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
+                done.append((*self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
             except Exception as error:
                 skipped.add(token.submission)
                 yield token.submission, diagnose(error)
             if len(done) == self._cases[token.case].settings.runs:
-                marks, seconds = zip(*runs.pop(token), strict=True)
+                marks, answered, seconds = zip(*runs.pop(token), strict=True)
                 case = self._cases[token.case]
-                yield token.submission, CaseResult(case, token.case + 1, marks, round(sum(seconds), 3))
+                yield token.submission, CaseResult(case, token.case + 1, marks, round(sum(seconds), 3), any(answered))
 
     def _jobs(self, submissions: Sequence[Submission]) -> Iterator[Job]:
         for index, submission in enumerate(submissions):
@@ -190,11 +209,13 @@ class Grader:
                     job = submission.job(_Token(index, number), input_of(case), limits)
                 yield from [job] * case.settings.runs
 
-    def _mark(self, number: int, run: RunResult, pattern: str) -> Mark:
-        """Mark a run. A non-empty *pattern* overrides the case's. Raises GraderError."""
+    def _mark(self, number: int, run: RunResult, pattern: str) -> tuple[Mark, bool]:
+        """Mark a run, and say whether it has answers. A *pattern* overrides the case's. Raises GraderError."""
         if failure := failure_of_run(run):
             raise GraderError(failure)
-        return mark(self._cases[number].with_pattern(pattern), run, partial(self._with_reasons, number))
+        case = self._cases[number].with_pattern(pattern)
+        marked = mark(case, run, partial(self._with_reasons, number))
+        return marked, marked.correct or has_answers(case, run.stdout)
 
     def _with_reasons(self, number: int, case: Case) -> Case:
         """Add the explanations of a test to one of its cases. They are computed once."""
@@ -226,10 +247,10 @@ def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequen
     """Combine a submission with its results on all *cases*, or on none if it has a problem."""
     details = submission.problem, submission.notes, submission.built, total_points(cases)
     is_empty = bool(submission.problem) and submission.fault is Fault.EMPTY
-    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty, advice=advice_of(submission))
+    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty, advice=_advice_of(submission))
 
 
-def advice_of(submission: Submission) -> tuple[str, ...]:
+def _advice_of(submission: Submission) -> tuple[str, ...]:
     """Return the messages about a submission that only the teacher can act on."""
     is_for_teacher = submission.problem and submission.fault in (Fault.SETUP, Fault.REVIEW)
     return (*submission.advice, submission.problem) if is_for_teacher else submission.advice

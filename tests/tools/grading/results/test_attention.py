@@ -12,7 +12,7 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.attention import concerns, doubt
-from tools.grading.results.scoring import CaseResult
+from tools.grading.results.scoring import CaseResult, has_answers
 from tools.grading.running.program import RunResult
 
 ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
@@ -20,7 +20,7 @@ ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
 
 def assess(run: RunResult, **settings: object) -> tuple[CaseResult, list[str]]:
     case = cases.case(**settings)
-    result = CaseResult(case, 1, (mark(case, run),), 0)
+    result = CaseResult(case, 1, (mark(case, run),), 0, has_answers(case, run.stdout))
     return result, [*concerns(Submission("ann"), [result])]
 
 
@@ -79,16 +79,29 @@ WRONG = cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1)
     [
         (RunResult(b"", MISSING, "ended", 1), True),
         (RunResult(b"starting\n", MISSING, "time", cut_off=True), True),
-        (RunResult(b"", b"./master: 2: ruby: not found\n", "ended", 127), True),
-        (RunResult(b"", b"OSError: [Errno 101] Network is unreachable\n", "ended", 1), True),
-        (RunResult(b"", b"SyntaxError: invalid syntax\n", "ended", 1), False),
+        (RunResult(b"", b"SyntaxError: invalid syntax\n", "ended", 1), True),
+        (RunResult(b"", b"", "ended"), True),
         (RunResult(WRONG, MISSING, "ended"), False),
+        (RunResult(b"a:nonsense\n", b"get: command not found\n", "ended", 127), False),
+        (RunResult(WRONG.replace(b":", b" = "), b"", "ended"), False),
         (RunResult(cases.CORRECT, MISSING, "ended"), False),
     ],
-    ids=["package", "package of a server", "program", "network", "own bug", "wrong anyway", "correct anyway"],
+    ids=["package", "package of a server", "own bug", "silent", "wrong", "one answer", "other format", "correct"],
 )
-def test_setup_withholds_the_mark(run: RunResult, is_doubtful: bool, settings: dict[str, str]) -> None:
-    assert bool(doubt(Submission("ann"), [assess(run, **settings)[0]])) == is_doubtful
+def test_no_answer_is_no_mark(run: RunResult, is_doubtful: bool, settings: dict[str, str]) -> None:
+    result, found = assess(run, **settings)
+    assert bool(doubt(Submission("ann"), [result])) == is_doubtful
+    assert not is_doubtful or run.stderr.decode().strip().rpartition("\n")[2] in found[0]
+
+
+def test_only_the_teacher_reads_the_error_of_a_hidden_test() -> None:
+    result, (concern,) = assess(RunResult(b"", MISSING, "ended", 1), visibility="hidden")
+    assert "No module" in concern and "No module" not in doubt(Submission("ann"), [result])
+
+
+def test_suite_without_a_get_gives_a_mark() -> None:
+    case = cases.case(b"joinServer 0\njoinClient 5 0\nput 5 a b\nprintStore 0")
+    assert not doubt(Submission("ann"), [CaseResult(case, 1, (mark(case, RunResult(b"", b"", "ended")),), 0, False)])
 
 
 def test_empty_store_does_not_confirm_a_guess() -> None:
@@ -100,7 +113,7 @@ def test_empty_store_does_not_confirm_a_guess() -> None:
 @pytest.mark.parametrize("starved", [False, True])
 def test_failure_on_a_busy_machine(starved: bool) -> None:
     for ending in ("time", "ended"):
-        _, found = assess(RunResult(b"", b"", ending, starved=starved))
+        _, found = assess(RunResult(b"a:red\n", b"", ending, starved=starved))
         assert found == ["it failed case while the machine was busy, so grade it again"] * starved
     assert assess(RunResult(cases.CORRECT, b"", "ended", starved=starved))[1] == []
 
@@ -130,14 +143,15 @@ def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
 def test_compile_error_is_shown_once(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "#: check = 'guarantees'\n" + SCRIPT})
     done = grade(tests, "--submissions", hand_in(tmp_path / "ann", {"master.py": "def f(:"}), "--feedback", tmp_path)
-    assert done.stdout.count("SyntaxError") == (tmp_path / "ann.html").read_text().count("SyntaxError") == 1
-    assert "two  0/1  the same error as in one\n" in done.stdout
+    parts = *done.stdout.split("Needs your attention:"), (tmp_path / "ann.html").read_text()
+    assert [part.count("SyntaxError") for part in parts] == [1, 1, 1]
+    assert done.stdout.startswith("ann: no mark\n")
 
 
 @pytest.mark.long
 def test_empty_script_earns_nothing(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "# to do\n\n"})
-    done = grade(tests, "--master", "true")
+    done = grade(tests, "--master", "echo a:c")
     assert (done.returncode, done.stderr) == (
         0,
         f"warning: {tests}/two.txt: the script has no commands, so it was skipped\n",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
+import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in, zipped
 
@@ -207,7 +207,7 @@ def test_moodle_status(tests: Path) -> None:
 @pytest.mark.long
 def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
     export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
-    download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "pass"}
+    download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "print('a:c')"}
     filled(tests, export, download, "--feedback", str(tmp_path / "pages"), "--json", str(tmp_path / "marks.json"))
     pages = {path.stem: path.read_text() for path in (tmp_path / "pages").iterdir()}
     assert pages.keys() == {"Lee, Ann (al1)", "Lee, Ann (102)", "Jo"}

@@ -8,16 +8,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-import charset_normalizer  # noqa: F401 (the grader needs it for class lists)
+import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.cases import case
 
-from tools.grading.intake.downloads import find_submissions
+from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.scoring import CaseResult, result_of
+from tools.grading.results.record import Record, stamp_of
+from tools.grading.results.works import Result, Runs, Work
 
 PEOPLE = {  # with their spelling in a Canvas download
     "Ann Lee": "annlee",
@@ -95,14 +96,17 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     with (folder / "class.csv").open("w", encoding="utf-8", newline="") as file:
         csv.writer(file).writerows(rows)
     roster = read_roster(folder / "class.csv")
-    sheet, gradebook = Marksheet(find_submissions([folder / "download"], folder), roster), Gradebook(roster, 1)
-    test, results = case(), []
-    for submission in sheet.submissions:
-        work = int((submission.origin / "master.py").read_text()) if submission.origin else 0
-        cases = (CaseResult(test, 1, (Mark(False, work, LINES),), 0),) if work else ()
-        results.append(result_of(submission, cases, [test]))
-    students = [result for result in sheet.fill(enumerate(results)) if result.login]
-    sheet.enter_into(gradebook)
+    works = []
+    for source, submission in find_sources([folder / "download"], folder):
+        correct_lines = int((submission.origin / "master.py").read_text())
+        runs = Runs((Mark(False, correct_lines, LINES),), 0, ())
+        works.append(Work(source, ids=(str(correct_lines),), result=Result((runs,))))
+    sheet, gradebook = (
+        Marksheet(Record(stamp_of(folder, [], []), 0, tuple(works)), [case()], roster),
+        Gradebook(roster, 1),
+    )
+    sheet.settle(gradebook)
+    students = [result for result in sheet.results() if result.login]
     (folder / "upload.csv").write_text(gradebook.to_text())
     unchanged = [line for line in sheet.attention() if line.endswith("(gradebook unchanged)")]
     listed = {one.id: any(line.startswith(f"{one.title}: ") for line in unchanged) for one in students}

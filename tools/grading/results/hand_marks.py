@@ -1,0 +1,131 @@
+"""Finds what the teacher has changed in a CSV file, by comparing it with the rows that the record has of it.
+
+A spreadsheet may sort or drop rows and columns, and change the delimiter, the encoding and the spelling of numbers. A
+changed score is a hand mark. Any other change is refused, because the next run would undo it. That also catches a file
+that was saved from before the last run, whose old scores would otherwise pass for hand marks.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from control.output_paths import OutputError
+from tools.grading.intake.roster import RosterError, Table, read_table
+from tools.grading.results.record import HandMark, Output, WrittenRow
+from tools.grading.results.record_files import START_AFRESH
+
+_TITLE, _SCORE = 0, 1
+"""Columns of the file as it is written."""
+
+_NUMBER = re.compile(r"([0-9]{1,9}([.,][0-9]*)?|[.,][0-9]+)([eE]-[0-9]+)?")
+
+
+class Edits(NamedTuple):
+    """The changes in one file."""
+
+    hand_marks: list[HandMark]
+    deleted: set[str]
+    """The works without a student whose rows are gone."""
+    rows: tuple[WrittenRow, ...]
+    """The written rows, with the new scores."""
+
+
+class _ChangeError(Exception):
+    """A change is not a hand mark."""
+
+
+def read_marks_table(path: Path) -> Table | None:
+    """Read a file of `--csv`, or return None for one of another kind. Raises OutputError."""
+    try:
+        return read_table(Path(os.path.relpath(path)), {"submission", "score"}.issubset)
+    except RosterError as error:
+        raise OutputError(str(error)) from error
+
+
+def read_edits(output: Output, time: int) -> Edits:
+    """Compare a CSV file with what was written, for a run at this *time*. Raises OutputError."""
+    found, complaint = [], "it no longer has the columns submission and score"
+    table = read_marks_table(output.path)
+    for written in output.tables if table else ():
+        try:
+            assert table
+            found.append(_compare(table, written, time))
+        except _ChangeError as error:
+            complaint = str(error)
+    if not found:
+        remedy = f"Only scores may be changed: undo that, or {START_AFRESH}"
+        raise OutputError(f"{os.path.relpath(output.path)}: {complaint}. {remedy}")
+    return min(found, key=lambda edits: len(edits.hand_marks) + len(edits.deleted))
+
+
+def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> Edits:
+    header, points = written[0].cells, written[1].cells
+    rows, hand_marks, present = [*written], [], set()
+    for at, cells in _pair_rows(table, written):
+        row, title = written[at], written[at].cells[_TITLE]
+        present.add(at)
+        for column, cell in cells.items():
+            old = row.cells[column]
+            if column == _SCORE and row.subject and _plain(cell) != _plain(old):
+                if cell and not _NUMBER.fullmatch(cell):
+                    raise _ChangeError(f"the score of {title} is {cell!r}, which is not a number of points")
+                score = round(float(_plain(cell)), 4) if cell else None
+                hand_marks.append(HandMark(row.subject, score, float(points[_SCORE]), time))
+                rows[at] = row._replace(cells=(title, cell, *row.cells[_SCORE + 1 :]))
+            elif cell and column != _TITLE and _in_ascii(cell) != _in_ascii(old):
+                raise _ChangeError(f"in the row of {title}, {header[column]} was changed from {old!r} to {cell!r}")
+    missing = (row for at, row in enumerate(written) if at not in present and not row.has_student)
+    return Edits(hand_marks, {row.subject.work for row in missing if row.subject}, tuple(rows))
+
+
+def _pair_rows(table: Table, written: Sequence[WrittenRow]) -> Iterator[tuple[int, dict[int, str]]]:
+    """Yield, for each row of a file, the index of the written row and its cells by their written column."""
+    is_unicode = table.encoding.startswith("utf")
+    header = [cell.strip() for cell in table.rows[table.header_row]]
+    columns = _positions(header, written[0].cells, is_unicode)
+    if not {_TITLE, _SCORE} <= {*columns}:
+        raise _ChangeError("the column submission or score was renamed")
+    rows = []
+    for row in table.rows[: table.header_row] + table.rows[table.header_row + 1 :]:
+        cells: dict[int, str] = dict.fromkeys((_TITLE, _SCORE), "")
+        for at, cell in enumerate(map(str.strip, row)):
+            if at < len(columns) and (column := columns[at]) is not None:
+                cells[column] = cell
+            elif cell:
+                raise _ChangeError(f"{cell!r} is in column {at + 1}, which was added")
+        if any(cells.values()):
+            rows.append(cells)
+    positions = _positions([cells[_TITLE] for cells in rows], [row.cells[_TITLE] for row in written], is_unicode)
+    for position, cells in zip(positions, rows, strict=True):
+        if position is None:
+            advice = "" if is_unicode else ', or its name was damaged because the file is not "CSV UTF-8"'
+            raise _ChangeError(f"the row {cells[_TITLE]!r} was added or renamed{advice}")
+        yield position, cells
+
+
+def _positions(found: Iterable[str], written: Sequence[str], is_unicode: bool) -> list[int | None]:
+    """Return the index of each title among the *written* ones, using none twice."""
+    unused = defaultdict(list)
+    for at, title in enumerate(written):
+        unused[_plain(title)].append(at)
+    counts = Counter(map(_in_ascii, written))
+    lossy = {} if is_unicode else {_in_ascii(one): _plain(one) for one in written if counts[_in_ascii(one)] == 1}
+    keys = (_plain(title) if _plain(title) in unused else lossy.get(_in_ascii(title), "") for title in found)
+    return [unused[key].pop(0) if unused.get(key) else None for key in keys]
+
+
+def _plain(cell: str) -> str:
+    """Undo what a spreadsheet may do to a cell: respell a number, or drop the apostrophes that protect text."""
+    if _NUMBER.fullmatch(cell):
+        return repr(float(cell.replace(",", ".")))
+    return re.sub(r"(^|; *)'", r"\1", cell).strip()
+
+
+def _in_ascii(cell: str) -> str:
+    """Also undo saving in a code page, which may have lost the other characters."""
+    return re.sub(r"[^ -~]+|\?+", "?", _plain(cell).encode("ascii", "replace").decode())

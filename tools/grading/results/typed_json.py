@@ -1,0 +1,63 @@
+"""Converts between JSON values and dataclasses or named tuples, by their type annotations.
+
+An object may lack the fields that have defaults, and its unknown fields are ignored. So stored data still opens after a
+field was added or removed. An enum is stored by name, and a path relative to a folder, which may then be moved.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import is_dataclass
+from enum import Enum
+from functools import cache
+from pathlib import Path
+from types import UnionType
+from typing import Any, Union, get_args, get_origin, get_type_hints
+
+from base.system.text import from_text, to_text
+
+_fields = cache(get_type_hints)
+
+
+def to_json(value: Any, folder: Path) -> Any:
+    """Convert a value for a file in *folder*."""
+    if value is None or type(value) in (str, int, float, bool):
+        return value
+    if is_dataclass(value) or hasattr(value, "_fields"):
+        defaults = getattr(value, "_field_defaults", {})
+        items = ((name, getattr(value, name)) for name in _fields(value.__class__))
+        return {name: to_json(item, folder) for name, item in items if item or item != defaults.get(name, ...)}
+    if isinstance(value, Enum):
+        return value.name
+    if isinstance(value, Path):
+        return os.path.relpath(value, folder)
+    if isinstance(value, bytes):
+        return to_text(value)
+    if isinstance(value, dict):
+        return {key: to_json(item, folder) for key, item in value.items()}
+    return [to_json(item, folder) for item in value]
+
+
+def from_json(kind: Any, data: Any, folder: Path) -> Any:
+    """Reverse `to_json` for a value of this type. Raises TypeError, ValueError or KeyError if it has another."""
+    if type(data) is kind or (kind is float and type(data) is int):
+        return data
+    origin, arguments = get_origin(kind), get_args(kind)
+    if origin in (Union, UnionType):  # only `X | None`
+        return None if data is None else from_json(arguments[0], data, folder)
+    if origin is tuple and type(data) is list:
+        kinds = arguments[:1] * len(data) if arguments[-1] is ... else arguments
+        return tuple(from_json(one, item, folder) for one, item in zip(kinds, data, strict=True))
+    if origin is dict and type(data) is dict:
+        return {key: from_json(arguments[1], item, folder) for key, item in data.items()}
+    if (is_dataclass(kind) or hasattr(kind, "_fields")) and type(data) is dict:
+        fields = _fields(kind)
+        return kind(**{name: from_json(fields[name], item, folder) for name, item in data.items() if name in fields})
+    if type(data) is str:
+        if kind is Path:
+            return Path(os.path.normpath(folder / data))
+        if kind is bytes:
+            return from_text(data)
+        if issubclass(kind, Enum):
+            return kind[data]
+    raise TypeError(kind)

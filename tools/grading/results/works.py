@@ -1,0 +1,161 @@
+"""A submission as the record keeps it: where it came from, what it held, and what grading it has found.
+
+The fields of these classes are stored data (record_files.py).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import stat
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import count
+from pathlib import Path
+from typing import NamedTuple
+
+from tools.grading.intake.downloads import Source
+from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import Mark
+from tools.grading.results.attention import NO_ANSWER, concerns, doubt
+from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.running import folders
+
+_NOT_WORK = ("__pycache__", "__macosx", ".git", ".ds_store", "desktop.ini", "thumbs.db")
+"""What may change when the teacher only looks at a submission, or tries it."""
+
+
+class Runs(NamedTuple):
+    """The runs of one test."""
+
+    marks: tuple[Mark, ...]
+    seconds: float
+    skipped_lines: tuple[int, ...]
+    """The script's comments and empty lines at that time. The marks cite line numbers, and these may have moved."""
+
+
+@dataclass(frozen=True)
+class Result:
+    """What grading has found. It has either the runs of all tests or a problem."""
+
+    tests: tuple[Runs, ...] = ()
+    problem: str = ""
+    fault: Fault = Fault.REVIEW
+    notes: tuple[str, ...] = ()
+    advice: tuple[str, ...] = ()
+    """Those of the `notes` and the `problem` that stay off the student's page."""
+    built: str = ""
+    concerns: tuple[str, ...] = ()
+    """What the teacher should check."""
+
+    @property
+    def has_mark(self) -> bool:
+        """Whether it was judged, or is empty and so gets 0."""
+        return bool(self.tests) or self.fault is Fault.EMPTY
+
+    def case_results(self, cases: Sequence[Case]) -> tuple[CaseResult, ...]:
+        """Join the runs with the tests that they were made with."""
+        pairs = zip(cases, self.tests, strict=True) if self.tests else ()
+        return tuple(
+            CaseResult(case if all(mark.correct for mark in marks) else _numbered(case, skipped), number, marks, time)
+            for number, (case, (marks, time, skipped)) in enumerate(pairs, 1)
+        )
+
+
+def in_doubt(problem: str) -> Result:
+    """Return a result without a mark, for a reason that concerns only the teacher."""
+    return Result(problem=problem, advice=(problem,))
+
+
+UNFINISHED = in_doubt("the run was stopped before it was graded")
+
+
+def result_to_record(submission: Submission, graded: SubmissionResult) -> Result:
+    """Reduce what a run has found to what is recorded. Points that are in doubt are left out."""
+    found = tuple(concerns(submission, graded.cases))
+    result = Result((), graded.problem, submission.fault, graded.notes, graded.advice, graded.built, found)
+    if graded.problem:
+        return result if graded.problem == submission.problem else replace(result, fault=Fault.SETUP)
+    if reason := doubt(submission, graded.cases):
+        advice = result.advice if reason.startswith(NO_ANSWER) else (*result.advice, reason)
+        found += (f"the tests alone would give {graded.score:g} points",) * bool(graded.score)
+        return replace(result, problem=reason, fault=Fault.REVIEW, advice=advice, concerns=found)
+    return replace(result, tests=tuple(Runs(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases))
+
+
+def _skipped_lines(case: Case) -> tuple[int, ...]:
+    last = case.numbers[-1] if case.numbers else 0
+    return () if last == len(case.numbers) else tuple(sorted({*range(1, last)} - {*case.numbers}))
+
+
+def _numbered(case: Case, skipped_lines: tuple[int, ...]) -> Case:
+    """Give a test the line numbers that it had when it was run."""
+    if skipped_lines == _skipped_lines(case):
+        return case
+    skipped = set(skipped_lines)
+    old = dict(zip(case.numbers, (line for line in count(1) if line not in skipped), strict=False))
+    commands = {old[line]: command for line, command in case.commands.items()}
+    questions = tuple(replace(question, line=old[question.line]) for question in case.questions)
+    return replace(case, numbers=tuple(old.values()), commands=commands, questions=questions)
+
+
+@dataclass(frozen=True)
+class Work:
+    """The latest version of one submission."""
+
+    source: Source
+    digest: str = ""
+    """Of its files. If it changes, this is new work."""
+    inode: str = ""
+    """With the time of modification, to recognise a file or folder that was renamed."""
+    ids: tuple[str, ...] = ()
+    """What hand marks refer to. There are several if records were joined."""
+    time: int = 0
+    """The `Record.time` of the last run that was given it."""
+    result: Result = UNFINISHED
+    kept: Result | None = None
+    """The last result that was judged, while `result` has no mark."""
+
+    @property
+    def judged(self) -> Result | None:
+        """The result whose tests give the mark, if any."""
+        return self.result if self.result.tests else self.kept
+
+    def after(self, earlier: Work) -> Work:
+        """Return this work as the successor of an earlier version."""
+        ids = tuple(dict.fromkeys(earlier.ids + self.ids))
+        if self.result == UNFINISHED and self.digest == earlier.digest:
+            return replace(self, ids=ids, result=earlier.result, kept=earlier.kept)
+        return replace(self, ids=ids, kept=None if self.result.has_mark else self.kept or earlier.judged)
+
+
+def identify(source: Source, submission: Submission, is_ours: Callable[[Path], bool]) -> Work:
+    """Describe a submission that is about to be graded. Results may lie in its folder, and *is_ours* finds them."""
+    digest, inode = hashlib.sha256(), ""
+    with suppress(OSError):
+        status = source.path.stat()
+        inode = f"{status.st_ino}-{status.st_mtime_ns}"
+    if submission.origin:
+        root = Path(os.path.realpath(submission.origin))
+        with suppress(OSError):
+            entries = folders.visible_entries(root)
+            if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # as when it is copied
+                root = Path(os.path.realpath(entries[0]))
+        for name, status in sorted(folders.walk(root)):
+            parts = name[len(str(root)) :].lower().split("/")
+            is_clutter = any(part in _NOT_WORK or part.startswith(("._", ".daadkvs-")) for part in parts)
+            if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours(Path(name))):
+                digest.update(os.fsencode(name[len(str(root)) :]) + b"\0" + _digest_of_entry(name, status))
+    return Work(source, digest.hexdigest()[:32], inode, (os.urandom(8).hex(),))
+
+
+def _digest_of_entry(path: str, status: os.stat_result) -> bytes:
+    with suppress(OSError):  # Grading reports a file that can't be read.
+        if stat.S_ISLNK(status.st_mode):
+            return hashlib.sha256(os.fsencode(os.readlink(path))).digest()
+        if stat.S_ISREG(status.st_mode):
+            with open(path, "rb") as file:
+                return hashlib.file_digest(file, "sha256").digest()
+    return b""
