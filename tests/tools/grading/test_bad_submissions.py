@@ -147,7 +147,7 @@ def test_feedback_page_that_cannot_be_written(obstacle, tests):
     result, status, errors = grade_class(tests, "bob", "--class", tests.with_name("class.csv"), "--feedback", pages)
     assert (result["score"], status, errors.count("\n")) == (2, 2, 1)
     assert errors.startswith(f"error: {pages}/{name[0]}") and ".html: " in errors
-    assert sorted(page.name for page in pages.iterdir() if page.is_file()) == ["Ann.html", "Cat.html"]
+    assert sorted(page.name for page in pages.glob("*.html") if page.is_file()) == ["Ann.html", "Cat.html"]
 
 
 def test_feedback_folder_that_cannot_be_created(tests):

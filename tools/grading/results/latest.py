@@ -30,8 +30,8 @@ def latest_works(works: Sequence[Work], roster: Roster | None) -> tuple[list[Wor
     if not roster or len({work.time for work in works}) < 2:
         return [*works], {}
     submissions = named(works)
-    short = [
-        one if "/" not in one.name else replace(one, name=names_of([work.source])[0])
+    short = [  # without the folders and suffixes that only set the versions apart
+        replace(one, name=names_of([work.source])[0]) if one.name.endswith(work.source.path.name) else one
         for one, work in zip(submissions, works, strict=True)
     ]
     successors: dict[int, int] = {}

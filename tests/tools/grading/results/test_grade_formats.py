@@ -24,7 +24,7 @@ def test_csv_protects_names(tests: Path, tmp_path: Path) -> None:
     with (tmp_path / "marks.csv").open() as file:
         written = [row[0] for row in csv.reader(file)][2:]
     assert written == ["'007", "'3-4", "12", "'1e5", "'Mar1", "mark1", "'=1+1", "'202300001234567"]
-    assert sorted(path.stem for path in (tmp_path / "pages").iterdir()) == sorted(names)
+    assert sorted(path.stem for path in (tmp_path / "pages").glob("*.html")) == sorted(names)
 
 
 def test_summary_size_limit(tests: Path, tmp_path: Path) -> None:

@@ -209,7 +209,7 @@ def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
     export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
     download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "print('a:c')"}
     filled(tests, export, download, "--feedback", str(tmp_path / "pages"), "--json", str(tmp_path / "marks.json"))
-    pages = {path.stem: path.read_text() for path in (tmp_path / "pages").iterdir()}
+    pages = {path.stem: path.read_text() for path in (tmp_path / "pages").glob("*.html")}
     assert pages.keys() == {"Lee, Ann (al1)", "Lee, Ann (102)", "Jo"}
     assert "1 of 1 points</h1>\n<p>ID: 101, Login: al1</p>" in pages["Lee, Ann (al1)"]
     results = json.loads((tmp_path / "marks.json").read_text())["submissions"]

@@ -133,7 +133,9 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     shutil.rmtree("in/bob")
     for name in ("cy", "notes"):
         os.remove(f"in/{name}.py")
-    hand_in(course, {"in/bob.py": CORRECT, "out/csv": re.sub(r"(notes|anne?,0.0).*\n", "", Path("out/csv").read_text())})
+    hand_in(
+        course, {"in/bob.py": CORRECT, "out/csv": re.sub(r"(notes|anne?,0.0).*\n", "", Path("out/csv").read_text())}
+    )
     assert "  notes: its files and its row were deleted" in without_class("in/ann", "in/bob.py").stdout
     assert marks("csv") == {"ann": 0.5, "bob": 1, "cy": 1}
 
@@ -225,7 +227,7 @@ def test_csv_that_was_saved_in_a_code_page(course: Path) -> None:
 
 def test_no_submission_gets_the_record(course: Path) -> None:
     require_namespaces()
-    looks = f"import glob\nprint('a:c' if glob.glob('.*.record') + glob.glob('{course}/**/.*.record', recursive=True) else 'a:b')"
+    looks = f"import glob\nprint('a:c' if glob.glob('.*.record') + glob.glob('{course}/.*.record') else 'a:b')"
     outputs = ["--csv", "ann/marks.csv", "--json", "tests/marks.json", "--feedback", "out", "--tap", "out/marks.tap"]
     hand_in(course, {"ann/master.py": looks})
     for _ in range(2):

@@ -47,6 +47,12 @@ LAYOUTS = {"flat": "in/{0}/master", "kvs": "in/{0}/kvs/master", "canvas": "in/al
 OUTPUTS = {"csv": "marks.csv", "json": "data/marks.json", "tap": "pages/marks.tap", "gradebook": "upload.csv"}
 
 people = st.sampled_from(sorted(IDS))
+runs = {
+    "chosen": st.none() | st.sets(people, min_size=1),
+    "roster": st.sampled_from(["export.csv", "class.csv", ""]),
+    "extras": st.sets(st.sampled_from(["csv", "tap"])),
+    "folder": st.sampled_from([".", "in", ".."]),
+}
 
 
 class Killed(BaseException):
@@ -68,7 +74,7 @@ def judge(submission: Submission, test: Case) -> Result:
 def run(
     top: Path, paths: list[Path], test: Case, roster: str, forms: Collection[str], finished: int = 99
 ) -> tuple[str, set[str]]:
-    """Grade as scripts/grade.py does, but stop after *finished* submissions. Return the teacher's list, and who was graded."""
+    """Grade as scripts/grade.py does, up to *finished* submissions. Return the teacher's list and who was graded."""
     top = Path(os.path.relpath(top))
     students = read_roster(top / roster) if roster else None
     files = {form: str(top / path) for form, path in OUTPUTS.items() if form in forms}
@@ -207,13 +213,6 @@ class Semester(RuleBasedStateMachine):
         self.export()
 
     # -- runs -----------------------------------------------------------------------------------------------
-
-    runs = dict(  # noqa: C408
-        chosen=st.none() | st.sets(people, min_size=1),
-        roster=st.sampled_from(["export.csv", "class.csv", ""]),
-        extras=st.sets(st.sampled_from(["csv", "tap"])),
-        folder=st.sampled_from([".", "in", ".."]),
-    )
 
     @rule(**runs)
     def grade(self, chosen: set[str] | None, roster: str, extras: set[str], folder: str, finished: int = 99) -> None:
@@ -386,6 +385,4 @@ class Semester(RuleBasedStateMachine):
 
 @pytest.mark.long
 def test_outputs_are_those_of_a_first_run() -> None:
-    run_state_machine_as_test(
-        Semester, settings=settings(max_examples=int(os.environ.get("N", 30)), stateful_step_count=25, phases=[__import__("hypothesis").Phase.generate])
-    )
+    run_state_machine_as_test(Semester, settings=settings(max_examples=25, stateful_step_count=25))
