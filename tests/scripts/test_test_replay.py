@@ -101,3 +101,16 @@ def test_each_failed_test_is_explained_and_replayed_as_printed(tmp_path: Path) -
         done = forking.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
         assert (done.returncode, done.stdout.splitlines()[1]) == (1, explanation)
         assert explanation in html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))
+
+
+def test_long_script_is_shown_in_part(tmp_path: Path) -> None:
+    padding = "".join(f"put 5 other {number}\n" for number in range(100))
+    script = DURABLE + REVIVAL.replace("put 5 k v\n", "put 5 k v\n" + padding).replace("printStore 0", "get 5 k")
+    hand_in(
+        tmp_path,
+        {"master.py": FORGETFUL, "long.txt": script.replace("get", "createConnection 5 0\nget")},
+        executable=False,
+    )
+    report = failing_run(tmp_path, "long.txt", suite=False)
+    assert "   4  put 5 k v\n" in report and "\n>108  get 5 k" in report
+    assert "other" not in report and "of the script's 107 lines are shown" in report

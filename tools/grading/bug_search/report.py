@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from base.system.display import printable
 from tools.grading.bug_search.runner import Trial
 from tools.grading.bug_search.search import STDIN_HINT, Finding
+from tools.grading.judging.excerpts import relevant_lines
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
@@ -65,13 +66,15 @@ def _explanation(violation: RunViolation, run: RunResult) -> str:
 
 
 def _script(finding: Finding) -> Iterator[str]:
-    """Yield the numbered script with the answers, and mark the line that is at fault."""
+    """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
     violation, (case, run, _) = finding.violation, finding.trial
     answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
     finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
-    width = max((len(printable(line, _MAX_WIDTH)) for line in case.script), default=0)
+    relevant = set(relevant_lines(case, violation))
+    shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
+    width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
     yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
-    for number, line in zip(case.numbers, case.script, strict=True):
+    for number, line in shown.items():
         answer = "  ".join(map(printable, answers.get(number, ())))
         if number == violation.unanswered:
             answer = "(no answer)"
@@ -79,8 +82,10 @@ def _script(finding: Finding) -> Iterator[str]:
             answer = "(empty)"
         elif len(line) > _MAX_WIDTH:
             answer = answer or f"({len(line):,} characters)"
-        marker = ">" if number in (violation.line, violation.unanswered) else " "
+        marker = ">" if number in violation.at_fault else " "
         yield f"{marker}{number:3}  {printable(line, _MAX_WIDTH):{width}}   {answer}".rstrip()
+    if len(shown) < len(case.script):
+        yield f"      ({len(shown)} of the script's {len(case.script):,} lines are shown)"
 
 
 def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:
