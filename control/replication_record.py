@@ -31,6 +31,11 @@ class Transfer(NamedTuple):
         """Return the transfer that makes the stores in each group of servers identical."""
         return cls([(group, group) for group in groups], is_certain)
 
+    @classmethod
+    def between(cls, source: int, target: int, is_certain: bool = True) -> Transfer:
+        """Return the transfer in which one server pulls from another."""
+        return cls([((source,), (target,))], is_certain)
+
 
 def may_have_carried(transfers: Sequence[Transfer], span: range, origins: Iterable[int], server: int) -> bool:
     """Return whether the transfers with the indexes in *span* can have brought a write from *origins* to a server."""

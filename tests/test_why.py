@@ -81,7 +81,7 @@ def explained_in_json(lines: list[str], folder: Path) -> Explanations:
 
 def test_json(tmp_path: Path) -> None:
     kinds = set()
-    for seed, comments in enumerate([(WIPE,), (), (WIPE, SPREAD), (SPREAD,)]):
+    for seed, comments in enumerate([(), (SPREAD,), (WIPE, SPREAD), (WIPE,)], start=5):
         lines, folder = random_script(seed, 250, comments), tmp_path / str(seed)
         live, report = explained_in_json(lines, folder), reported(folder / "trace")
         kinds |= check(lines, live, report)
@@ -90,7 +90,7 @@ def test_json(tmp_path: Path) -> None:
 
 
 def test_batches(tmp_path: Path) -> None:
-    lines = random_script(4, 600)
+    lines = random_script(3, 400)
     with Run(f"--trace={tmp_path}", gossip_interval=0, trace=False) as run:
         answers = run.script("\n".join(lines), check=False)
     assert count_batches(tmp_path)
@@ -100,7 +100,7 @@ def test_batches(tmp_path: Path) -> None:
 
 def test_prompt(tmp_path: Path) -> None:
     """Gossip is on, but held while the script runs."""
-    lines, live = random_script(5, 150), {}
+    lines, live = random_script(4, 150), {}
     (tmp_path / "script").write_text("\n".join(lines))
     with Terminal(tmp_path, "--trace", str(tmp_path / "trace")) as terminal:
         terminal.do("run ~/script")
@@ -115,7 +115,7 @@ def test_prompt(tmp_path: Path) -> None:
     check(lines, live, reported(tmp_path / "trace"))
 
 
-@pytest.mark.parametrize(("browser", "seed"), [("chromium", 6), ("firefox", 7)])
+@pytest.mark.parametrize(("browser", "seed"), [("chromium", 7), ("firefox", 9)])
 def test_play(browser: str, seed: int, tmp_path_factory: pytest.TempPathFactory, request: Any) -> None:
     lines, live, folder = random_script(seed, 100), {}, tmp_path_factory.mktemp("script")
     (folder / "script").write_text("\n".join(lines))

@@ -195,18 +195,24 @@ def _random_lines(rng: random.Random, world: World, comments: tuple[str, ...]) -
     client, key, server = rng.choice(CLIENTS), rng.choice(KEYS), rng.choice(sorted(world.links))
     other, neighbours = rng.choice(sorted(world.links)), sorted(world.links[server])
     down = rng.choice(sorted(world.killed) or [None])
+    if recent := [owner for owner, (_, line) in world.seen.items() if line > world.line - 25]:
+        client, key = rng.choice([(client, key), rng.choice(recent)])  # their writes may not have spread yet
     leave = [f"breakConnection {client} {one}" for one in world.connections[client]]
     get = f"get {client} {key}"
+    rival = rng.choice(CLIENTS)
+    ends = [one for writer in (client, rival) for one in world.usable(writer)[:1]]
+    race = [f"put {client} {key} mine", f"put {rival} {key} theirs", f"gossip {' '.join(map(str, ends))}"]
     choices = [
+        (3 * (len(set(ends)) == 2), [*race, *leave, f"createConnection {client} {server}", get]),
         (8 * bool(world.usable(client)), [f"put {client} {key} v{rng.randrange(30)}"]),
-        (8, [get]),
-        (6, [*leave, f"createConnection {client} {server}", get]),
+        (5, [get]),
+        (9, [*leave, f"createConnection {client} {server}", get]),
         (3, [f"createConnection {client} {server}", get]),
         (3, [f"breakConnection {server} {one}" for one in neighbours]),
         (2, [f"breakConnection {server} {one}" for one in neighbours[:1]]),
         (3 * (server != other), [f"createConnection {server} {other}"]),
         (2, ["stabilize"]),
-        (0 * (other in neighbours), [f"gossip {server} {other}"]),
+        (5, [f"gossip {server} {other}"]),
         (3 * (len(world.links) > 2), [f"killServer {server}"]),
         (2 * (down is not None), [f"joinServer {down}"]),
         (1 * (down is not None and WIPE in comments), [f"{WIPE} {down}", f"joinServer {down}"]),

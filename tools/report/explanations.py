@@ -112,10 +112,12 @@ class _Explainer:
         for number, event in enumerate(self._timeline.events):
             if event.command is None or event.command.name not in ("stabilize", "gossip"):
                 continue
-            if any(later.kind == "error" for later in self._rest_of_command(number + 1)):
+            kinds = {later.kind for later in self._rest_of_command(number + 1)}
+            if event.command.name == "gossip":
+                if "learnt" in kinds or "error" not in kinds:
+                    yield number, Transfer.between(event.command.ids[0], event.command.ids[1])
+            elif "error" in kinds:
                 yield number, Transfer.within([self._servers], is_certain=False)
-            elif event.command.name == "gossip":
-                yield number, Transfer([(event.command.ids[:1], event.command.ids[1:])])
             else:
                 yield number, Transfer.within(self._partitions(number))
 

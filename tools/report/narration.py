@@ -33,6 +33,12 @@ class _Narrator:
         }
         self._joined: set[int] = set()  # clients that have joined so far
         self._losses = {loss.event: loss for loss in timeline.losses}
+        answered = max((message.received for message in timeline.messages if message.is_commanded), default=0)
+        self._fruitless = {  # the `gossip` commands that succeeded and changed nothing
+            line.event
+            for line in timeline.lines
+            if line.command and line.command.name == "gossip" and line.result is None and line.event < answered
+        }
 
     def describe(self, number: int, event: TimelineEvent) -> str:
         handler: Callable[[int, TimelineEvent], str] | None = getattr(self, f"_on_{event.kind}", None)
@@ -82,9 +88,12 @@ class _Narrator:
 
     # -- the master ----------------------------------------------------------------------------------------
 
-    def _on_command(self, _: int, event: TimelineEvent) -> str:
+    def _on_command(self, number: int, event: TimelineEvent) -> str:
         assert event.command is not None
-        return f"{f'Line {event.line}' if event.line else 'The prompt'} {self._describe_command(event.command)}."
+        remark = ", which has nothing new for it" if number in self._fruitless else ""
+        return (
+            f"{f'Line {event.line}' if event.line else 'The prompt'} {self._describe_command(event.command)}{remark}."
+        )
 
     def _describe_command(self, command: Command) -> str:
         ids = command.ids

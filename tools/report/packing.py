@@ -59,6 +59,7 @@ COLUMNS = {
         "operations": "lists",
         "writes": "lists",
         "merged": "flags",
+        "is_commanded": "flags",
     },
     "losses": {
         "event": "numbers",
@@ -120,6 +121,7 @@ COLUMNS = {
     "uptimes": {"process": "numbers", "began": "numbers", "ended": "numbers"},
     "lines": {
         "event": "numbers",
+        "result": "numbers",
         "line": "numbers",
         "text": "texts",
         "answer": "texts",

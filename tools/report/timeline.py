@@ -137,6 +137,8 @@ class TimelineMessage:
     """The writes that it delivered to a server that was missing them."""
     merged: bool = False
     """Whether it was the answer to a pull that the receiver applied, even if only to its clock."""
+    is_commanded: bool = False
+    """Whether it is the answer to the pull of a `gossip` command, which is shown even if it changes nothing."""
 
 
 @dataclass(slots=True)
@@ -337,6 +339,8 @@ class ScriptLine:
     """All that it printed. The parts are not joined, to avoid a copy of a large value for each get."""
     error: str = ""
     """Its error message, without the location."""
+    result: int | None = None
+    """The event in which it changed the stores or the running servers, or failed. A put or get has its operation's."""
 
     @property
     def output(self) -> bytes:
@@ -421,14 +425,24 @@ def list_script(timeline: RunTimeline) -> list[ScriptLine]:
                 known = len(lines) - 1  # at the prompt, a problem names only the command that was running
             if known is not None:
                 lines[known].error = "; ".join(filter(None, (lines[known].error, error)))
+                lines[known].result = number
                 continue
             line = ScriptLine(number, where, problem.line, "", error=error)
         else:
+            if lines and (command := lines[-1].command) and _is_result(timeline, event, command):
+                lines[-1].result = number
             continue
         if line.where:
             positions[line.where] = len(lines)
         lines.append(line)
     return lines
+
+
+def _is_result(timeline: RunTimeline, event: TimelineEvent, command: Command) -> bool:
+    """Return whether an event during a command shows its effect on the stores or the running servers."""
+    if event.kind == "learnt":
+        return command.name == "gossip" and (*event.peers, timeline.id_of(event.process)) == command.ids
+    return event.kind in ("started", "killed", "stable")
 
 
 def _answer(timeline: RunTimeline, event: TimelineEvent) -> tuple[str, tuple[bytes, ...]]:

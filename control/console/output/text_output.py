@@ -160,7 +160,7 @@ class TrackedOutput(TextOutput):
         if isinstance(uncertain, UncertainPutError):
             self.tracker.uncertain(self._step.command, uncertain.timestamp, self._step.where)
         elif self._step.command.name in ("stabilize", "gossip"):
-            self.tracker.replication_failed()
+            self.tracker.replication_failed(self._step.command)
         elif isinstance(uncertain, transport.CallInterruptedError):
             self.tracker.interrupted(self._step.command, self._step.where)
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+from support.timelines import traced
+
 from base.diagnostics.tracing import read_run
 from scripts.dev.driver import run
 from tools.report.builder import build_timeline
@@ -46,3 +49,15 @@ def test_only_the_clocks_say_replaced(tmp_path: Path) -> None:
     next(event for event in traces["master"] if event.name == "run").details["version"] = "0.4.0"
     sentence = "Server 0 receives k = b from server 1, which is concurrent with a and wins by its timestamp."
     assert sentence in [event.narration for event in build_timeline(traces).events]
+
+
+@pytest.mark.long
+def test_gossip_command(tmp_path: Path) -> None:
+    script = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\ngossip 1 0\ngossip 0 1\ngossip 0 2\n"
+    timeline = traced(script, tmp_path)[0]
+    assert [timeline.events[line.result or line.event].narration for line in timeline.lines[4:]] == [
+        "Line 5 has server 0 pull from server 1, which has nothing new for it.",
+        "Server 1 receives k = v from server 0.",
+        "The master reports an error: line 7: gossip: server 2 is not running.",
+    ]
+    assert [message.merged for message in timeline.messages if message.is_commanded] == [False, True]
