@@ -108,20 +108,18 @@ export function drawMissing(diagram, layer) {
   const get = run.operations[run.events[selected]?.operation];
   const isWanted = get?.outcome === "ERR_DEP" && get.seen !== null && run.isResultRevealed(get.event ?? selected);
   const paths = (isWanted ? get.asked : []).flatMap(({ server, event, verdict }) => {
-    const holders = run.writes[get.seen].arrivals.filter(
-      (one) => run.isUpTo(one.event, event) && one.server !== server,
-    );
-    const candidates = holders.filter((one) => layout.x.has(one.server));
-    if (verdict !== "ERR_DEP" || !candidates.length || !layout.x.has(server)) return [];
+    const holders = holdersOf(run, run.writes[get.seen], event).filter(({ holder }) => layout.x.has(holder));
+    if (verdict !== "ERR_DEP" || !holders.length || !layout.x.has(server)) return [];
     const running = run.runningAt(event);
     const to = layout.x.get(server);
-    const cost = (one) => (running.has(one.server) ? 0 : 1e6) + Math.abs(layout.x.get(one.server) - to);
-    const source = d3.least(candidates, cost).server;
+    const cost = ({ holder, isLater }) =>
+      (isLater ? 2e6 : 0) + (running.has(holder) ? 0 : 1e6) + Math.abs(layout.x.get(holder) - to);
+    const { holder: source, write } = d3.least(holders, cost);
     const [, partitions] = run.partitions.findLast(([begin]) => begin <= event) ?? [0, []];
     const apart = !partitions.some((one) => one.includes(source) && one.includes(server));
     const why = !running.has(source) ? "its server is dead" : apart ? "partitioned" : "not sent yet";
     const from = layout.x.get(source);
-    const text = `${shorten(run.writes[get.seen].value, 16)}: ${why}`;
+    const text = `${shorten(write.value, 16)}: ${why}`;
     const width = pixels(text, PLAIN);
     const [y, stop] = [layout.y[event] + 13, from + 0.6 * (to - from)];
     const middle = (from + stop) / 2;
@@ -139,6 +137,16 @@ export function drawMissing(diagram, layer) {
   path("stop", ([, stop], y) => `M${stop},${y - 8}v16`);
   layer.selectAll("rect").data(paths).join("rect").call(plate);
   layer.selectAll("text").data(paths).join("text").attr("class", "why").call(writeLabels);
+}
+
+/** Returns each server that has a write after an event, or else a later one, as {holder, write, isLater}. */
+function holdersOf(run, required, event) {
+  const { key, timestamp } = required;
+  return [...run.storesAt(event)].flatMap(([holder, store]) => {
+    const held = [store.get(key) ?? [], run.siblingsAt(holder, key, event)].flat().map((one) => run.writes[one]);
+    const write = held.find((one) => one.timestamp === timestamp) ?? held[0];
+    return write?.timestamp >= timestamp ? { holder, write, isLater: write.timestamp > timestamp } : [];
+  });
 }
 
 function line(layout, message) {

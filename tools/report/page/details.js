@@ -26,15 +26,16 @@ export class Details {
     return element("button", { class: "link", onclick: () => this.select(number) }, text);
   }
 
-  /** Turns each "line N" in a sentence into a link. */
-  linked(sentence) {
-    if (this.run.scripts.length > 1) return [sentence];
-    return sentence.split(/\b(line \d+\b[.):]*)/).map((part, index) => {
-      const name = part.replace(/[.):]+$/, "");
-      const line = index % 2 ? this.run.ran.find((one) => `line ${one.line}` === name) : undefined;
+  /** Turns each "line N" in the explanation of an operation into a link, unless it is a line of another script. */
+  linked(sentence, { where }) {
+    const { run } = this;
+    return sentence.split(/(\(?\bline \d+\b(?! of |, typed)[.):,]*)/).map((part, index) => {
+      const [before, name, after] = part.split(/(line \d+)/);
+      const place = where.replace(/line \d+$/, () => name);
+      const line = index % 2 ? run.ran.find(({ event }) => run.events[event].where === place) : undefined;
       if (line === undefined) return part;
-      // Browsers may break a line after a button, so keep the punctuation with it.
-      return element("span", { class: "nowrap" }, this.link(this.run.eventOf(line), name), part.slice(name.length));
+      // Browsers may break a line beside a button, so keep the punctuation with it.
+      return element("span", { class: "nowrap" }, before, this.link(run.eventOf(line), name), after);
     });
   }
 
@@ -68,14 +69,15 @@ export class Details {
     const event = run.events[number];
     const operation = event.operation === null ? null : run.operations[event.operation];
     const heading = element("p", { class: "big" }, event.text || event.kind);
-    const line = run.placeOf(event.where || !operation ? event : operation);
+    const own = run.lineAt(number);
+    const line = run.placeOf(own?.result === number ? run.events[own.event] : event.where ? event : (operation ?? {}));
     const origin = [run.processes[event.process], line].filter(Boolean).join(" · ");
     const parts = [heading, element("p", { class: "place" }, origin)];
     if (event.printed) parts.push(element("pre", { tabindex: 0, "aria-label": "printed" }, event.printed));
     if (operation) {
       if (operation.why.length) {
         const missed = operation.outcome === "ERR_DEP";
-        const reasons = operation.why.map((sentence) => element("p", {}, this.linked(sentence)));
+        const reasons = operation.why.map((sentence) => element("p", {}, this.linked(sentence, operation)));
         parts.push(element("h2", {}, "Why"), element("div", { class: missed ? "why dependency" : "why" }, reasons));
       }
       parts.push(this.related(operation, number));

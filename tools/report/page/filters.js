@@ -1,14 +1,35 @@
 // The menu's filters: by key, by kind of event, and by process.
 
 import { byId, count, element, paragraph } from "./elements.js";
+import { moveFocus } from "./focus.js";
 import { abridged } from "./omissions.js";
 import { KINDS } from "./run.js";
 
 const MAX_KEYS = 2000; // suggestions in the key filter
 
+const USUAL_KINDS = Object.keys(KINDS).filter((kind) => KINDS[kind][1]);
+
+/** Returns a sentence about the filters that hide more than the default ones, or "" if none does. */
+export function describeFilters({ run, key, hidden, shown }) {
+  const filters = [
+    key && `only the key ${key}`,
+    hidden.size && `without ${hidden.size} of ${count(run.processes.length, "process", "processes")}`,
+    ...USUAL_KINDS.filter((kind) => !shown[kind]).map((kind) => `without ${KINDS[kind][0]}`),
+  ].filter(Boolean);
+  return filters.length ? `Filtered: ${filters.join("; ")}.` : "";
+}
+
 export class Filters {
   constructor(run, view) {
     Object.assign(this, { run, view, layout: view.diagram.layout });
+    this.note = element("span");
+    const showAll = () => {
+      this.clear();
+      moveFocus(byId("menu").firstElementChild, { preventScroll: true });
+    };
+    const button = element("button", { onclick: showAll }, "show all");
+    this.notice = element("p", { id: "filtered", role: "status", hidden: "" }, this.note, button);
+    view.narration.after(this.notice); // on a phone, this part of the page stays in view
     this.offerKeys();
     this.offerKinds();
     this.offerProcesses();
@@ -50,13 +71,29 @@ export class Filters {
     );
   }
 
+  /** Says which filters are on, and redraws. */
+  apply() {
+    this.note.textContent = describeFilters(this.layout);
+    this.notice.hidden = !this.note.textContent;
+    this.view.refilter();
+  }
+
+  /** Turns off the filters that hide more than the default ones. */
+  clear() {
+    if (this.notice.hidden) return;
+    byId("key").value = "";
+    this.showKey("");
+    this.hideProcesses([]);
+    this.showKinds(Object.keys(KINDS).filter((kind) => USUAL_KINDS.includes(kind) || this.layout.shown[kind]));
+  }
+
   /** Shows only what concerns a key, or everything if there is no such key. */
   showKey(key) {
     const isKnown = this.run.keys.includes(key);
     byId("no-key").hidden = isKnown || !key;
     this.layout.key = isKnown ? key : "";
     this.view.stores.key = this.layout.key;
-    this.view.refilter();
+    this.apply();
   }
 
   /** Shows these kinds of events, and hides the other KINDS. */
@@ -66,7 +103,7 @@ export class Filters {
       this.layout.shown[kind] = kinds.includes(kind);
       button.setAttribute("aria-pressed", String(kinds.includes(kind)));
     }
-    this.view.refilter();
+    this.apply();
   }
 
   /** Hides the processes with these names, and shows the others. */
@@ -76,8 +113,6 @@ export class Filters {
     const hidden = new Set(boxes.flatMap((box, process) => (box.checked ? [] : [process])));
     this.layout.hidden = hidden;
     this.view.stores.hidden = hidden;
-    const some = hidden.size ? ` (${boxes.length - hidden.size} of ${boxes.length} processes)` : "";
-    byId("menu").firstElementChild.textContent = `more${some}`;
-    this.view.refilter();
+    this.apply();
   }
 }

@@ -49,6 +49,7 @@ function showRun(run) {
   diagram.onlayout = () => {
     layOut();
     search.search();
+    offerNextDependency(run, view);
   };
   byId("summary").textContent = summary(run);
   byId("summary").title = `${count(run.events.length, "event")}, recorded by Daadkvs ${run.version}`;
@@ -62,9 +63,11 @@ function showRun(run) {
     else view.deselect();
   });
   listenToPrinter([view], script);
-  offerNextDependency(run, view);
   byId("save").onclick = () => save(toSvg(diagram));
-  byId("predict").onclick = () => quiz.start();
+  byId("predict").onclick = () => {
+    filters.clear(); // they would hide what the questions are about
+    quiz.start();
+  };
   byId("predict").disabled = !run.operations.some(isQuestion);
   byId("leave-quiz").onclick = () => quiz.leave();
   diagram.layOut();

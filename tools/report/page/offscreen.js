@@ -2,8 +2,8 @@
 
 import { Diagram } from "./diagram.js";
 import { count } from "./elements.js";
+import { describeFilters } from "./filters.js";
 import { Layout, ROW } from "./layout.js";
-import { KINDS } from "./run.js";
 
 const MAX_HEIGHT = 1e6; // pixels, or about 40,000 marks and arrows; of a taller diagram, a part is exported
 const PART = 12_000; // pixels: the height of that part
@@ -37,10 +37,9 @@ function partAtScreen({ layout: onScreen, scroller }, { marks, y, height }) {
 /** Returns a sentence for each kind of thing that a copy has left out. Call this after drawing it. */
 export function omissionsOf(copy) {
   const { run, layout, unlabelled } = copy;
-  const filters = filtersOf(copy);
   return [
     layout.height > MAX_HEIGHT && describePart(copy),
-    filters.length && `Filtered: ${filters.join("; ")}.`,
+    describeFilters(layout),
     run.limit < Infinity && "The quiz hides the rest of the run.",
     unlabelled.size && `${count(unlabelled.size, "label is", "labels are")} left out for lack of space.`,
   ].filter(Boolean);
@@ -52,14 +51,4 @@ function describePart({ run, layout: { marks, y }, top, bottom }) {
   const range = lines.every(Boolean) ? `, from ${lines[0]} to ${lines[1]}` : "";
   const share = `${inside.length.toLocaleString("en")} of its ${count(marks.length, "mark")}`;
   return `The diagram is too long to export. This part has ${share}${range}.`;
-}
-
-/** Describes the filters that hide more than the default ones. */
-function filtersOf({ run, layout: { key, hidden, shown } }) {
-  const kinds = Object.entries(KINDS).filter(([kind, [, isDefault]]) => isDefault && !shown[kind]);
-  return [
-    key && `only the key ${key}`,
-    hidden.size && `without ${hidden.size} of ${count(run.processes.length, "process", "processes")}`,
-    ...kinds.map(([, [name]]) => `without ${name}`),
-  ].filter(Boolean);
 }

@@ -29,10 +29,11 @@ export class Stores {
     const running = run.runningAt(number);
     const servers = run.servers.filter((server) => !this.hidden.has(server));
     const all = [...new Set([...stores.values()].flatMap((store) => [...store.keys()]))]
-      .filter((key) => !this.key || key === this.key)
+      .filter((key) => !this.key || key === this.key || key === this.askedKey)
       .sort();
     if (!all.length) {
-      this.container.replaceChildren(paragraph(this.key ? `No store has ${this.key}.` : "The stores are empty."));
+      const missing = this.key && `No store has ${this.askedKey ?? this.key}.`;
+      this.container.replaceChildren(paragraph(missing || "The stores are empty."));
       return;
     }
     const heads = servers.map((server) => {

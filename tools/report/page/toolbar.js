@@ -15,11 +15,12 @@ function choices(container, pressed, attribute, act) {
   }
 }
 
-/** Makes the "next ERR_DEP" button cycle through the ERR_DEPs. */
+/** Makes the "next ERR_DEP" button cycle through the ERR_DEPs that the filters show. Call this again when they change. */
 export function offerNextDependency(run, view) {
-  byId("next-dependency").disabled = !run.errDeps.length;
+  const shown = run.errDeps.filter((number) => view.diagram.layout.isShown(run.events[number]));
+  byId("next-dependency").disabled = !shown.length;
   byId("next-dependency").onclick = () =>
-    view.select(run.errDeps[d3.bisectRight(run.errDeps, view.diagram.selected ?? -1)] ?? run.errDeps[0]);
+    view.select(shown[d3.bisectRight(shown, view.diagram.selected ?? -1)] ?? shown[0]);
 }
 
 /** Connects the buttons for the view, the axis and the zoom. */

@@ -39,14 +39,6 @@ def test_search(page: Any) -> None:
 
 
 @pytest.mark.long
-def test_menu_counts_processes(page):
-    processes = page.locator("#menu [data-process]").count()
-    for name in (f"more ({processes - 1} of {processes} processes)", "more"):
-        use(page, "#menu [data-process='server 0']")
-        assert page.text_content("#menu summary") == name
-
-
-@pytest.mark.long
 def test_filters(small: Any) -> None:
     use(small, "#fit")
     count = small.locator(".mark").count
