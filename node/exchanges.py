@@ -28,7 +28,7 @@ from typing import TypeVar
 import msgpack
 
 from base.diagnostics import debugging, module_output, tracing
-from base.formats.messages import PullProgress
+from base.formats.messages import PullProgress, pack_context
 from base.rpc import transport
 from base.rpc.stubs import SERVER, Call
 from node import delayed_calls
@@ -239,7 +239,9 @@ class Exchanges:
                 refusal = str(failure)
             else:
                 raise failure
-        return PullProgress(self._pulls.neighbours, tuple(unreachable), refusal, tuple(faulty))
+        with self._lock:
+            context = pack_context(self._peer.model.context)
+        return PullProgress(self._pulls.neighbours, tuple(unreachable), refusal, tuple(faulty), context)
 
     def _begin_pulls(self, neighbours: Iterable[int]) -> None:
         """Ensure that a pull from each of these neighbours is in flight, and drop all other pulls."""

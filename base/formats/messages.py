@@ -362,12 +362,20 @@ class PullProgress(NamedTuple):
     """The reason if this server's disk or another resource is exhausted."""
     faulty: tuple[tuple[int, str], ...]
     """The neighbours that returned an error, each with its message."""
+    context: bytes
+    """The server's packed context at the time of this report."""
 
 
 # -- snapshots of the cluster ------------------------------------------------------------------------------
 
 EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
 """The packed context of a replica that knows of no writes."""
+
+
+def pack_context(context: Context) -> bytes:
+    """Serialize a context. Equal contexts give equal bytes."""
+    packed: bytes = msgpack.packb(context.to_wire())
+    return packed
 
 
 @decoder

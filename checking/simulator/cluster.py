@@ -7,10 +7,12 @@ messages are delivered, and must hold back those that are stalled.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 
 import msgpack
 
 import router
+from base.formats.messages import pack_context
 from checking.simulator.ghost_state import InvariantError
 from model import Model
 from node.protocol.gossip_loop import GossipLoop, RedundantExchangeError
@@ -98,14 +100,18 @@ class SimulatedCluster:
     def contexts(self) -> dict[int, bytes]:
         """Update all membership tables, and return each server's packed context."""
         self.send_membership(*self.peers)
-        return {server: msgpack.packb(peer.model.context.to_wire()) for server, peer in self.peers.items()}
+        return self.contexts_of(self.peers)
 
-    def pull(self, step: dict[int, list[int]]) -> bool:
+    def contexts_of(self, servers: Iterable[int]) -> dict[int, bytes]:
+        """Return the packed contexts of some servers."""
+        return {server: pack_context(self.peers[server].model.context) for server in servers}
+
+    def pull(self, step: dict[int, list[int]]) -> dict[int, bytes]:
         """Make each server in *step* pull from the listed neighbours."""
         for server, neighbours in step.items():
             for neighbour in neighbours:
                 self.fetch(server, neighbour)
-        return True
+        return self.contexts_of(step)
 
     def fetch(self, server: int, neighbour: int) -> None:
         """Make a server pull everything from a neighbour. Raises IdlePassError."""

@@ -243,15 +243,17 @@ class SimulatedStabilize:
             raise InvariantError("stabilize does not terminate")
         return self._world.contexts()
 
-    def pull(self, step: dict[int, list[int]]) -> bool:
+    def pull(self, step: dict[int, list[int]]) -> dict[int, bytes] | None:
         """Run the pulls of one step. Raises StorageError."""
+        contexts: dict[int, bytes] = {}
         for server_id, neighbours in step.items():
             for neighbour in neighbours:
                 if not self._pull(self._world.servers[server_id], self._world.servers[neighbour]):
-                    return False
+                    return None
+                contexts |= self._world.contexts_of([server_id])
                 if self._between % 2:
                     self._world.deliver(self._between)
-        return True
+        return contexts
 
     def _pull(self, server: SimulatedServer, neighbour: SimulatedServer) -> bool:
         """Make one server pull from one neighbour. Return False if either has died."""

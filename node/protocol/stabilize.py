@@ -7,8 +7,9 @@ Theory of operation
 -------------------
 Two replicas with equal contexts hold the same store (see vector_clock.py). In each partition whose contexts differ,
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
-parallel, in one step or, if the level is wide, in several. If a server fails, or the contexts still differ because
-something new has arrived, the pass is repeated with the current links.
+parallel, in one step or, if the level is wide, in several. A server reports its context after it has pulled, and a
+pull is skipped if the contexts show that it would bring nothing. If a server fails, or the contexts still differ
+because something new has arrived, the pass is repeated with the current links.
 
 Correct code always converges, but changed code may not. Stabilize therefore fails after two consecutive *idle* passes,
 in which no server failed and no context changed. One proves nothing: it may only have finished the outdated pulls
@@ -18,8 +19,10 @@ of a pass that was interrupted.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cache
 from typing import Protocol
 
+from base.formats.messages import unpack_context
 from base.system.display import listed
 from router import Graph, centre, find_partitions, spanning_tree
 
@@ -27,6 +30,9 @@ MAX_PARALLEL_PULLS = 32
 """How many servers pull in one step. If hundreds pulled from one server, it could not answer them all in time."""
 
 MAX_IDLE_PASSES = 2
+
+Contexts = dict[int, bytes]
+"""Each server's packed context. Equal contexts give equal bytes."""
 
 
 class NotConvergingError(Exception):
@@ -43,17 +49,17 @@ class Servers(Protocol):
     def graph(self) -> Graph:
         """Return the links between the running servers."""
 
-    def contexts(self) -> dict[int, bytes] | None:
-        """Return each server's packed context, or None if a server failed. Equal contexts give equal bytes.
+    def contexts(self) -> Contexts | None:
+        """Return all contexts, or None if a server failed.
 
         This also updates every membership table, so that each server can pull from any neighbour.
         """
 
-    def pull(self, step: dict[int, list[int]]) -> bool:
-        """Make each server in *step* pull from the listed neighbours. Return False if a server failed."""
+    def pull(self, step: dict[int, list[int]]) -> Contexts | None:
+        """Make each server in *step* pull from the listed neighbours. Return their contexts, or None if one failed."""
 
 
-def stabilize(servers: Servers) -> dict[int, bytes]:
+def stabilize(servers: Servers) -> Contexts:
     """Exchange updates until the contexts within each partition are equal, and return them.
 
     Raises NotConvergingError. Exceptions from *servers* propagate.
@@ -64,16 +70,36 @@ def stabilize(servers: Servers) -> dict[int, bytes]:
         if contexts is None:
             continue
         graph = servers.graph()
-        differing = [
-            partition for partition in find_partitions(graph) if len({contexts[server] for server in partition}) > 1
-        ]
+        differing = _differing(find_partitions(graph), contexts)
         if not differing:
             return contexts
         idle_passes = idle_passes + 1 if contexts == before else 0
         if idle_passes == MAX_IDLE_PASSES:
             raise NotConvergingError(differing)
-        is_complete = all(servers.pull(step) for step in gather_and_scatter(graph, differing))
-        before = contexts if is_complete else None
+        after = _run_pass(servers, gather_and_scatter(graph, differing), contexts)
+        if after is not None and not _differing(differing, after):
+            return after
+        before = None if after is None else contexts
+
+
+def _differing(partitions: Iterable[set[int]], contexts: Contexts) -> list[set[int]]:
+    return [partition for partition in partitions if len({contexts[server] for server in partition}) > 1]
+
+
+def _run_pass(servers: Servers, steps: list[dict[int, list[int]]], contexts: Contexts) -> Contexts | None:
+    """Run the pulls that can bring something. Return the contexts after them, or None if a server failed."""
+    contexts, unpack = dict(contexts), cache(unpack_context)
+
+    def has_updates(neighbour: int, server: int) -> bool:
+        return not unpack(contexts[server]).includes(unpack(contexts[neighbour]))
+
+    for step in steps:
+        needed = {server: [one for one in step[server] if has_updates(one, server)] for server in step}
+        reported = servers.pull({server: neighbours for server, neighbours in needed.items() if neighbours})
+        if reported is None:
+            return None
+        contexts |= reported
+    return contexts
 
 
 def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dict[int, list[int]]]:
