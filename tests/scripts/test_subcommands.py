@@ -83,8 +83,7 @@ def test_ctrl_c_stops_lesson(checkout: Path) -> None:
     with subprocess.Popen(
         argv, cwd=checkout, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
     ) as lesson:
-        printed = checkout / "lesson" / "printed"
-        wait_until(lambda: printed.exists() and printed.stat().st_size, "the run to be up")
+        wait_until((checkout / "lesson" / "trace" / "client-5.trace").exists, "the run to be up")
         os.killpg(lesson.pid, signal.SIGINT)
         assert (*lesson.communicate(timeout=LIMIT_SECONDS), lesson.returncode) == (b"", b"", 130)
 
