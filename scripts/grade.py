@@ -246,10 +246,9 @@ def _prepare_class(
     _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
     submissions = [replace(one, rules=suite.rules_of(table_of(one), options.master)) for one in due]
     submissions = prepare(submissions, workers, _limits(options), options.python)
-    first, *others = submissions
-    if not others and first.problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
+    if len(submissions) == 1 and submissions[0].problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
         hint = f"if it is a folder of submissions, give {options.submissions[0]}/*"
-        return [replace(first, problem=f"{first.problem}; {hint}")]
+        return [replace(submissions[0], problem=f"{submissions[0].problem}; {hint}")]
     return submissions
 
 

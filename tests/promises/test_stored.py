@@ -1,4 +1,4 @@
-"""Data directories, histories and traces from earlier releases open without loss.
+"""Data directories, histories, traces and records of marks from earlier releases open without loss.
 
 stored/COMMIT/ was written by that commit, as stored/make.py describes. The tests work on copies.
 
@@ -13,6 +13,8 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 | 81a2d4f | only a trace, with batches, in which calls are named after commands                 |
 | 0546e5c | only a data directory with a discard record                                         |
 | 7d960e3 | everything as release 0.7.23 wrote it                                               |
+
+stored/record-N/ is a course that `daadkvs grade` left with a record of version N.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ from pathlib import Path
 
 import pytest
 from support import forking
+from support.grades import grade
 
 from daadkvs import Run
 from scripts.dev import driver
@@ -252,3 +255,27 @@ def test_recorded_batch_stays_discarded(tmp_path: Path, has_record: bool, store:
     ignore = None if has_record else shutil.ignore_patterns("discarded-*")
     data = shutil.copytree(HERE / "stored" / "0546e5c" / "discarded", tmp_path / "data", ignore=ignore)
     assert printed(data, b"joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n") == store
+
+
+@pytest.mark.long
+def test_record_of_marks(tmp_path: Path) -> None:
+    """Only Eve's work is left. Bob has a hand mark, Cy a kept one, and Ann's grade was changed in Canvas."""
+    course = Path(shutil.copytree(HERE / "stored" / "record-1", tmp_path / "course"))
+    outputs = {"--csv": "marks.csv", "--gradebook": "upload.csv", "--feedback": "pages", "--class": "export.csv"}
+    options = [part for option, name in outputs.items() for part in (option, course / name)]
+    done = grade(course / "tests", "--submissions", course / "eve", *options, "--json", "-")
+    assert done.returncode == 0, done.stderr
+    results = json.loads(done.stdout)["submissions"]
+    assert [(one["name"], one["score"], one["by_hand"], one["kept"]) for one in results] == [
+        ("Ann", 2, False, False),
+        ("Bob", 1.5, True, False),
+        ("Cy", 2, False, True),
+        ("Di", None, False, False),
+        ("Eve", 2, False, False),
+    ]
+    assert "its grade was changed to 7.00" in done.stderr
+    grades = [row.rpartition(",")[2] for row in (course / "upload.csv").read_text().splitlines()[2:]]
+    assert grades == ["7.00", "7.50", "10.00", "", "10.00"]
+    wrong = [(one["line"], one["expected"], one["came"]) for test in results[1]["tests"] for one in test["differences"]]
+    assert wrong == [(5, [], "a:ERR_KEY"), (4, ["a:b"], "a:ERR_KEY")]
+    assert all(text in (course / "pages" / "Bob.html").read_text() for text in ("Read Your Writes", "<svg"))

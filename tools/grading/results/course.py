@@ -49,13 +49,12 @@ class Course:
         """Return the sheet with this run's work still ungraded, and the submissions that are `due` there."""
         self._works = [identify(source, submission, self._outputs.is_result) for source, submission in found]
         sheet = self._sheet(self._reading)
-        by_id = {work.ids[0]: at for at, work in enumerate(self._works)}
+        positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
         due = []
         for index in sheet.due():
-            self._due.append(at := next(by_id[one] for one in sheet.works[index].ids if one in by_id))
-            due.append(
-                replace(found[at][1], name=sheet.submissions[index].name, aliases=sheet.submissions[index].aliases)
-            )
+            source, named = sheet.works[index].source, sheet.submissions[index]
+            self._due.append(at := positions[source.path, source.account])
+            due.append(replace(found[at][1], name=named.name, aliases=named.aliases))
         return sheet, due
 
     def check(self, sheet: Marksheet) -> None:
@@ -95,7 +94,7 @@ class Course:
     def _sheet(self, reading: Reading) -> Marksheet:
         """Add this run's work to a record, and remove the work whose files and row were both deleted."""
         record, now = reading.record.with_suite(self._outputs.suite), reading.record.time
-        record = record.with_works([replace(work, time=now) for work in self._works], self._given)
+        record = record.with_works([replace(work, time=now, since=now) for work in self._works], self._given)
         is_removed = [
             work.time != now and not reading.deleted.isdisjoint(work.ids) and is_gone(work, self._given)
             for work in record.works

@@ -23,11 +23,12 @@ def named(works: Sequence[Work]) -> list[Submission]:
 
 
 def latest_works(works: Sequence[Work], roster: Roster | None) -> tuple[list[Work], dict[int | None, str]]:
-    """Leave out the work whose students have another that was graded later, such as `late/ann.zip`.
+    """Leave out the work whose students have another that arrived later, such as `late/ann.zip`.
 
     Only a class list can tell that from a namesake's. Also return a sentence for each successor, by its new index.
     """
-    if not roster or len({work.time for work in works}) < 2:
+    ages = [(work.since, work.time) for work in works]  # Of two that arrived together, the teacher can choose one.
+    if not roster or len(set(ages)) < 2:
         return [*works], {}
     submissions = named(works)
     short = [  # without the folders and suffixes that only set the versions apart
@@ -37,17 +38,19 @@ def latest_works(works: Sequence[Work], roster: Roster | None) -> tuple[list[Wor
     successors: dict[int, int] = {}
     needed: set[int | None] = set()
     for match in match_students(roster, short).values():
-        *earlier, last = sorted(match.candidates, key=lambda at: works[at].time) or [-1]
-        if match.has_several and works[earlier[-1]].time < works[last].time:
+        *earlier, last = sorted(match.candidates, key=ages.__getitem__) or [-1]
+        if match.has_several and ages[earlier[-1]] < ages[last]:
             successors |= dict.fromkeys(earlier, last)
             needed.add(last)
         else:
             needed.update(match.candidates, [match.submission])
     latest, notes = dict(enumerate(works)), {}
-    for old in sorted(successors.keys() - needed, key=lambda at: -works[at].time):
+    for old in sorted(successors.keys() - needed, key=ages.__getitem__, reverse=True):
         new = successors[old]
         latest[new] = latest[new].after(latest.pop(old))
-        notes[new] = f"{submissions[new].name} counts instead of {submissions[old].name}, which was graded earlier"
+        notes[new] = (
+            f"{submissions[new].name} counts instead of {submissions[old].name}, which an earlier run was given"
+        )
     return [*latest.values()], {index: notes[at] for index, at in enumerate(latest) if at in notes}
 
 

@@ -131,7 +131,8 @@ class Record:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
         predecessors = _predecessors(self.works, works, given)
         added = [
-            work if at is None else _succeed(self.works[at], work) for work, at in zip(works, predecessors, strict=True)
+            replace(work, ids=work.ids or (os.urandom(8).hex(),)) if at is None else _succeed(self.works[at], work)
+            for work, at in zip(works, predecessors, strict=True)
         ]
         successors = dict(zip(predecessors, added, strict=True))
         around = {folder for path in given for folder in (path, *path.parents)}

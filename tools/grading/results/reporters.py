@@ -231,7 +231,8 @@ def csv_rows(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> list
     ]
     for title, result in with_titles(results):
         scores: list[object] = [item.score for item in result.cases] or [0 if result.is_empty else ""] * len(cases)
-        message = f"{result.remark} {result.problem}".strip() if result.problem else " ".join(result.notes)
+        problem = f"{result.remark} Problem: {result.problem}" if result.remark else result.problem
+        message = problem if result.problem else " ".join(result.notes)
         name = f"'{title}" if _is_converted(title) else _escape_formula(title)
         rows.append([name, result.score if result.has_mark else "", *scores, _escape_formula(message)])
     return [tuple(map(str, row)) for row in rows]

@@ -114,6 +114,8 @@ class Work:
     """What hand marks refer to. There are several if records were joined."""
     time: int = 0
     """The `Record.time` of the last run that was given it."""
+    since: int = 0
+    """That of the run that first saw this version."""
     result: Result = UNFINISHED
     kept: Result | None = None
     """The last result that was judged, while `result` has no mark."""
@@ -125,10 +127,13 @@ class Work:
 
     def after(self, earlier: Work) -> Work:
         """Return this work as the successor of an earlier version."""
-        ids = tuple(dict.fromkeys(earlier.ids + self.ids))
-        if self.result == UNFINISHED and self.digest == earlier.digest:
-            return replace(self, ids=ids, result=earlier.result, kept=earlier.kept)
-        return replace(self, ids=ids, kept=None if self.result.has_mark else self.kept or earlier.judged)
+        is_same = self.digest == earlier.digest
+        work = replace(
+            self, ids=tuple(dict.fromkeys(earlier.ids + self.ids)), since=(earlier if is_same else self).since
+        )
+        if is_same and self.result == UNFINISHED:
+            return replace(work, result=earlier.result, kept=earlier.kept)
+        return replace(work, kept=None if self.result.has_mark else self.kept or earlier.judged)
 
 
 def identify(source: Source, submission: Submission, is_ours: Callable[[Path], bool]) -> Work:
@@ -148,7 +153,7 @@ def identify(source: Source, submission: Submission, is_ours: Callable[[Path], b
             is_clutter = any(part in _NOT_WORK or part.startswith(("._", ".daadkvs-")) for part in parts)
             if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours(Path(name))):
                 digest.update(os.fsencode(name[len(str(root)) :]) + b"\0" + _digest_of_entry(name, status))
-    return Work(source, digest.hexdigest()[:32], inode, (os.urandom(8).hex(),))
+    return Work(source, digest.hexdigest()[:32], inode)
 
 
 def _digest_of_entry(path: str, status: os.stat_result) -> bytes:

@@ -119,7 +119,9 @@ def test_later_work_in_another_folder(course: Path) -> None:
     hand_in(course, {"late/ann.py": CORRECT, "later/ann/master.py": UNJUDGED})
     run("ann bob cy", ["csv"])
     assert "counts instead of" in run("late/ann.py", ["csv"]).stdout
-    assert marks("csv") == FIRST | {"=Ann": 1}
+    for names in ("ann", "ann bob cy"):
+        assert run(names, ["csv"]).returncode == 0
+        assert marks("csv") == FIRST | {"=Ann": 1}
     assert "its earlier mark was kept" in run("later/ann", ["csv"]).stdout
     assert marks("csv") == FIRST | {"=Ann": 1}
 
