@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from base.system.display import listed, printable
+from base.system.output_file import write_file
 from tools.grading.gradescope.schedule import Progress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
@@ -167,9 +168,7 @@ def _save(
     }
     if submission.problem and not finished:
         results |= {"tests": [], "score": 0}
-    draft = path.with_suffix(".tmp")
-    draft.write_text(json.dumps(results, indent=1), "utf-8")
-    draft.replace(path)
+    write_file(path, json.dumps(results, indent=1).encode())
 
 
 def _describe_skipped(cases: Sequence[Case]) -> str:
