@@ -21,10 +21,10 @@ python -c '
 import tomllib
 for folder in ("tests", "private-tests"):
     print(folder, tomllib.load(open(f"exam/{folder}/tests.toml", "rb"))["defaults"]["allow_err_key"])'
-mkdir silent
-printf "#!/bin/sh\ncat > /dev/null\n" > silent/master
-chmod +x silent/master
-try grade exam/private-tests --submissions silent --json marks.json
+mkdir wrong
+printf "#!/bin/sh\ngrep ^get | while read -r _ _ key; do echo \$key:wrong; done\n" > wrong/master
+chmod +x wrong/master
+try grade exam/private-tests --submissions wrong --json marks.json
 python -c '
 import json
 (one,) = json.load(open("marks.json"))["submissions"]

@@ -42,7 +42,7 @@ python3 -c 'import tomllib; print(*tomllib.load(open("lessons/tests.toml", "rb")
 # These lines override the header.
 sed 's/^# points = 1$/points = 1/' lessons/tests.toml > enabled && mv enabled lessons/tests.toml
 grade lessons --submissions handed-in/* --csv marks.csv --json marks.json --tap results.tap --summary summary.md --junit junit.xml
-sed 's/,suite .*/,/' marks.csv
+cat marks.csv
 grep -E '^(not )?ok' results.tap
 grep -c ann summary.md
 grep -c '<testcase' junit.xml

@@ -62,7 +62,7 @@ grade() {
 }
 grade --submissions handed-in/* alone.py --csv marks.csv --feedback pages
 echo "status $status"
-sed 's/,suite .*/,/' marks.csv
+cat marks.csv
 rm marks.csv
 grep -l blue pages/wrong.html
 ls pages/zipped.html pages/built.html

@@ -52,13 +52,12 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
     marks = [mark for test in tests for mark in test.marks]
     cause = next((mark.environment_cause for mark in marks if mark.environment_cause), "")
     if silent := _tests_without_answers(tests):
-        yield (error := _with_error(NO_ANSWER, [test.shown for test in silent]))
-        cause = "" if cause in error else cause
-        yield from [_check_guess(submission)] if submission.guess else []
-    elif reason := doubt(submission, tests):
-        yield reason
-    yield from (one for one in submission.doubts if silent or one not in reason)
-    if cause:
+        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
+    else:
+        reason = doubt(submission, tests)
+    yield from filter(None, [reason, _check_guess(submission) if silent and submission.guess else ""])
+    yield from (one for one in submission.doubts if one not in reason)
+    if cause not in reason:
         yield f"the setup may be at fault. {cause}"
     has_points = any(test.score for test in tests)
     if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):

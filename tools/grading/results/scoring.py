@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,6 +18,9 @@ from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
 from tools.grading.running.workspace import Job
 
+_MAX_LINES, _MAX_LINE_BYTES = 100, 1_000
+"""How much of an output is searched for answers in another format."""
+
 
 @dataclass(frozen=True)
 class CaseResult:
@@ -30,7 +34,7 @@ class CaseResult:
     seconds: float
     """The total time of all runs."""
     has_answers: bool = True
-    """Whether any run printed an answer, right or wrong. Only a `Grader` finds that out."""
+    """Whether any run answered a get, rightly or wrongly. Only a `Grader` finds that out."""
 
     @property
     def correct_runs(self) -> int:
@@ -147,9 +151,16 @@ def input_of(case: Case) -> Input:
 
 
 def has_answers(case: Case, stdout: bytes) -> bool:
-    """Check an output for a line that may be an answer, even a wrong one or one in another format."""
+    """Check an output for a line that may answer a get, even wrongly or in another format."""
     output = ParsedOutput(case, stdout)
-    return bool(output.answers) or resemble_answers(case, output.raw)
+    asked = {question.key for question in case.questions}  # None stands for a printStore.
+    if any(None not in asked or not key or key in asked for key, _ in output.answers):
+        return True
+    # A line of a log may have a value by chance, but hardly a key too.
+    lines = (
+        line for line in output.raw[:_MAX_LINES] if not asked.isdisjoint(re.findall(rb"[\w-]+", line[:_MAX_LINE_BYTES]))
+    )
+    return resemble_answers(case, [*lines])
 
 
 class _Token(NamedTuple):
@@ -215,7 +226,7 @@ class Grader:
             raise GraderError(failure)
         case = self._cases[number].with_pattern(pattern)
         marked = mark(case, run, partial(self._with_reasons, number))
-        return marked, marked.correct or has_answers(case, run.stdout)
+        return marked, marked.correct or bool(marked.suggested_pattern) or has_answers(case, run.stdout)
 
     def _with_reasons(self, number: int, case: Case) -> Case:
         """Add the explanations of a test to one of its cases. They are computed once."""

@@ -80,13 +80,13 @@ WRONG = cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1)
         (RunResult(b"", MISSING, "ended", 1), True),
         (RunResult(b"starting\n", MISSING, "time", cut_off=True), True),
         (RunResult(b"", b"SyntaxError: invalid syntax\n", "ended", 1), True),
-        (RunResult(b"", b"", "ended"), True),
+        (RunResult(b"the red server is starting\n", b"", "ended"), True),
         (RunResult(WRONG, MISSING, "ended"), False),
         (RunResult(b"a:nonsense\n", b"get: command not found\n", "ended", 127), False),
         (RunResult(WRONG.replace(b":", b" = "), b"", "ended"), False),
         (RunResult(cases.CORRECT, MISSING, "ended"), False),
     ],
-    ids=["package", "package of a server", "own bug", "silent", "wrong", "one answer", "other format", "correct"],
+    ids=["package", "package of a server", "own bug", "log line", "wrong", "one answer", "other format", "correct"],
 )
 def test_no_answer_is_no_mark(run: RunResult, is_doubtful: bool, settings: dict[str, str]) -> None:
     result, found = assess(run, **settings)
