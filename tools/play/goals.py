@@ -319,7 +319,8 @@ def _refused_then_answered(attempt: Attempt) -> str | None:
     def is_answered(refusal: Step) -> str | None:
         for step in (refusal, *attempt.after(refusal)):
             if step.name == "stabilize" or step.used_links:
-                cause = "A stabilize ran in" if step.name == "stabilize" else "Gossip copied writes after"
+                causes = {"stabilize": "A stabilize ran in", "gossip": "Gossip copied writes in"}
+                cause = causes.get(step.name or "", "Gossip copied writes after")
                 return f"{cause} line {step.line}, which the task forbids after the ERR_DEP. Get a new ERR_DEP first."
             if step.name == "get" and step.version and (step.client, step.server, step.key) == (10, 1, refusal.key):
                 return None

@@ -6,6 +6,7 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
+import pytest
 from support.play_page import centre, enter, expect, middle, pause_at_a_message, run_step, shown, texts, visited
 from support.playing import INITIAL_LINES, PlayProcess, played
 
@@ -43,6 +44,35 @@ def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
     run_step(page)
     hops = [text for at in range(4) for text in (f"{at + 1}>{at} pull", f"{at}>{at + 1} one")]
     assert page.evaluate("messages") == ["10>0 one", "14>4 get", "4>14 no value", *hops, "14>4 get", "4>14 one"]
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_write_is_carried_by_hand(page: Any, play: PlayProcess) -> None:
+    def check(line: str, output: str, holders: int) -> None:
+        expect(page, "#lines li:last-child", f"{line}{output}")
+        shown(page, len(play.until_done()))
+        assert texts(page, ".server .value") == ["red"] * holders
+
+    shown(page, len(play.do("put 10 k red")))
+    record_messages(page)
+    for sender, receiver, output, holders in ((1, 0, "(nothing to move)", 1), (0, 1, "(moved k)", 2)):
+        (x1, y1), (x2, y2) = centre(page, 0), centre(page, 1)
+        page.mouse.move((x1 + x2) / 2, (y1 + y2) / 2)
+        point = middle(page, f'[data-ends="{sender} {receiver}"]')
+        assert dist(point, centre(page, receiver)) < dist(point, centre(page, sender))
+        page.mouse.click(*point)
+        check(f"gossip {sender} {receiver}", output, holders)
+    page.mouse.click(*centre(page, 2))
+    page.click("#inspector :text('1 → 2')")
+    check("gossip 1 2", "(moved k)", 3)
+    page.mouse.click(*middle(page, '[data-ends="2 3"]'))
+    check("gossip 2 3", "(moved k)", 4)
+    assert page.evaluate("messages") == [
+        text for at in range(3) for text in (f"{at + 1}>{at} pull", f"{at}>{at + 1} red")
+    ]
+    assert texts(page, ".exchange h2 small") == ["line 13", "line 12", "line 11"]
+    shown(page, len(play.do("breakConnection 2 3")))
+    assert page.locator(".carry").count() == 2 * 3
 
 
 def test_server_sends_the_value_that_the_client_rejects(page: Any, play: PlayProcess) -> None:

@@ -44,6 +44,9 @@ export const link = (pairs) => (state) =>
 export const isolate = (id, kept) => (state) =>
   peersOf(state, id).flatMap((server) => (server === kept ? [] : `breakConnection ${id} ${server}`));
 
+/** Makes a server pull once from a neighbour. */
+export const gossip = (from, to) => (state) => (state.servers.get(from)?.includes(to) ? [`gossip ${from} ${to}`] : []);
+
 /** Makes a server the only one of a client. */
 export const moveClient = (client, server) => (state) =>
   state.servers.get(server) ? [...link([[client, server]])(state), ...isolate(client, server)(state)] : [];

@@ -4,6 +4,7 @@ import { button, byId, element } from "./elements.js";
 
 const GESTURES =
   "Click a server or a client to control it. Click a link, or draw a line across several, to cut them. " +
+  "Click an arrow on a link to gossip over it once. " +
   "Click a dotted line to restore it. Drag a client to another server. Click a line of the script to go back to it. " +
   "Click a message to see its contents. In a lesson, PageDown, → and Space go forward; PageUp and ← go back.";
 

@@ -2,7 +2,7 @@
 
 import { isSecondClick } from "../../report/page/clicks.js";
 import { SERVER_RADIUS } from "./cluster-layout.js";
-import { cut, link, moveClient } from "./commands.js";
+import { cut, gossip, link, moveClient } from "./commands.js";
 import { svgElement } from "./elements.js";
 import { distance, intersect, pathThrough } from "./geometry.js";
 
@@ -46,6 +46,8 @@ export class Gestures {
     const start = this.point(press);
     const id = nodeOf(press);
     const line = lines.find(({ node }) => node.contains(press.target));
+    const ends = press.target.closest(".carry")?.dataset.ends.split(" "); // see link-arrows.js
+    const clicked = ends ? gossip(...ends) : line && toggle(line);
     const listeners = new AbortController();
     const on = (type, listener) => svg.addEventListener(type, listener, { signal: listeners.signal });
     let drag = null; // {move(point), commands(point), end()}
@@ -62,7 +64,7 @@ export class Gestures {
     });
     on("pointercancel", end);
     on("pointerup", (event) => {
-      const commands = drag ? drag.commands(this.point(event)) : line && toggle(line);
+      const commands = drag ? drag.commands(this.point(event)) : clicked;
       end();
       if (!drag && isSecondClick()) return;
       document.activeElement.closest("input")?.blur(); // it would keep the presenter's keys

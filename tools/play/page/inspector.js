@@ -3,7 +3,7 @@
 
 import { isFocusChosen, moveFocus } from "../../report/page/focus.js";
 import { swatch } from "./colours.js";
-import { cut, isolate, kill, link, restart } from "./commands.js";
+import { cut, gossip, isolate, kill, link, restart } from "./commands.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 import { interceptLines } from "./paste.js";
 import { showFailure } from "./sender.js";
@@ -185,6 +185,7 @@ export class Inspector {
           .map((version) => this.sibling(version)),
       element("p", {}, links.length ? `Linked to ${nameServers(links)}.` : "Isolated: it has no links."),
       this.linkButtons(others, links),
+      links.length > 0 && [element("p", {}, "Gossip once over a link:"), this.gossipButtons(links)],
     ];
   }
 
@@ -221,6 +222,12 @@ export class Inspector {
         ? this.action(`Cut ${server}`, cut([[this.id, server]]), "outlined")
         : this.action(`Link ${server}`, link([[this.id, server]]));
     return element("div", { class: "chips" }, servers.map(toggle));
+  }
+
+  gossipButtons(links) {
+    const carry = (from, to) => this.action(`${from} → ${to}`, gossip(from, to));
+    const pairs = links.map((other) => [carry(this.id, other), carry(other, this.id)]);
+    return element("div", { class: "chips" }, pairs);
   }
 
   action(label, builder, kind = null) {

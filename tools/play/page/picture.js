@@ -14,6 +14,7 @@ import { ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
 import { clientLook, linesOfLabel, serverLook } from "./labels.js";
 import { heightForClocks, layOutLegibly } from "./legible-layout.js";
+import { LinkArrows } from "./link-arrows.js";
 import { drawNodeClock } from "./node-clock.js";
 
 const EASING_MS = 110; // the time constant with which nodes approach their positions
@@ -69,10 +70,11 @@ export class Picture {
   dragged = null; // the id of a client that follows the pointer
 
   constructor(stage) {
-    const names = ["partitions", "lines", "nodes", "overlay"];
+    const names = ["partitions", "lines", "nodes", "arrows", "overlay"];
     this.stage = stage;
     this.layers = Object.fromEntries(names.map((name) => [name, svgElement("g")]));
     this.svg = svgElement("svg", { class: "picture" }, Object.values(this.layers));
+    this.arrows = new LinkArrows(this);
     stage.prepend(this.svg);
     this.size = stage.getBoundingClientRect(); // cached, because measuring forces a layout of the page
     new ResizeObserver(([{ contentRect }]) => {
@@ -251,6 +253,7 @@ export class Picture {
       path.setAttribute("d", `${pathThrough(centres.length > 1 ? convexHull(centres) : centres)}Z`);
       path.setAttribute("stroke-width", 2 * PARTITION_RADIUS * this.scale);
     }
+    this.arrows.render();
   }
 
   moveTo(node, { x, y }, scale = this.scale) {

@@ -1,13 +1,14 @@
 // The list of the script's lines, each with its output.
 
 import { moveFocus } from "../../report/page/focus.js";
-import { moreOf, withLength } from "../../report/page/omissions.js";
+import { abridged, moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 import { QUEUED } from "./timeline.js";
 import { viewState } from "./view-state.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
 const MAX_FOLDED_IDS = 8;
+const MAX_MOVED_KEYS = 4;
 const MAX_LINE_LENGTH = 200;
 
 // These take the plain spelling of a line (see ../entries.py).
@@ -19,8 +20,18 @@ export const commentText = (plain) => plain.replace(isNote(plain) ? /^#> ?/ : /^
 /** Returns the name of a line on the page. */
 export const labelOf = (entry) => (entry.by_gossip ? "wait for gossip" : entry.text);
 
-/** Returns what a line printed, its error, and any deaths noticed meanwhile, as a list of {text, kind}. */
-export function outputOf({ key, answer, length, version, store, lengths, error, changes }) {
+/** Says which keys a `gossip` has moved. */
+function describeTransfer({ ids, changes: [{ transfers = [] }] }) {
+  const own = transfers.filter(({ from, to }) => `${from} ${to}` === ids.join(" "));
+  const names = abridged([...new Set(own.flatMap(({ keys }) => keys))], MAX_MOVED_KEYS, {
+    show: (key) => shorten(key),
+  });
+  return names.length ? `(moved ${names.join(", ")})` : "(nothing to move)";
+}
+
+/** Returns what a line printed or moved, its error, and any deaths noticed meanwhile, as a list of {text, kind}. */
+export function outputOf(entry) {
+  const { f, type, key, answer, length, version, store, lengths, error, changes } = entry;
   const errors = [error ?? [], changes.flatMap(({ events = [] }) => events)].flat();
   const line = (name, value, whole) => `${shorten(name, 40)}:${withLength(value, whole)}`;
   const output = (store ?? []).map(([name, value], index) => ({
@@ -28,6 +39,7 @@ export function outputOf({ key, answer, length, version, store, lengths, error, 
     kind: "answer",
   }));
   if (store?.length === 0) output.push({ text: "(empty)", kind: "faint" });
+  if (f === "gossip" && type === "ok") output.push({ text: describeTransfer(entry), kind: "faint" });
   if (answer !== undefined) output.push({ text: line(key, answer, length), kind: `answer ${version ? "" : answer}` });
   return [...output, ...errors.map((text) => ({ text, kind: "error" }))];
 }

@@ -141,18 +141,22 @@ export class Timeline {
     const operation = !isGossip && entry.type === "ok" && OPERATIONS[entry.f];
     const send = sender(messages.filter(isClients));
     const frames = operation ? operation(entry, { before, after: state, change, clocks, send, timeline: this }) : [];
-    // Only stabilize starts exchanges. Those that happen while another command runs are gossip, and are shown after it.
-    const isStabilize = !isGossip && entry.f === "stabilize";
-    if (!isGossip && !isStabilize) {
+    // Exchanges that the command did not start are gossip, and are shown after it.
+    const owns = isGossip ? null : OWNS_MESSAGE[entry.f];
+    const isOwn = (message) => owns?.(message, entry.ids);
+    if (!isGossip && !owns) {
       if (!frames.length) frames.push({ legs: [], notes: [], state });
       frames.at(-1).isFinal = true;
       frames.at(-1).state = frames.at(-1).state.withTimers(change);
     } else state = state.withTimers(change);
     const exchanges = messages.filter((message) => !isClients(message));
-    for (const round of isStabilize ? stabilizeRounds(exchanges) : gossipRounds(exchanges, state)) {
-      const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state, !isStabilize);
-      if (frame.legs.length) frames.push({ ...frame, isGossip: !isStabilize, isFinal: !isStabilize });
-    }
+    const addRound = (round, isGossip) => {
+      const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state, isGossip);
+      if (frame.legs.length) frames.push({ ...frame, isGossip, isFinal: isGossip });
+    };
+    const others = exchanges.filter((message) => !isOwn(message));
+    for (const round of commandRounds(exchanges.filter(isOwn))) addRound(round, false);
+    for (const round of gossipRounds(others, state)) addRound(round, true);
     if (!frames.length) frames.push({ legs: [], notes: [], state });
     state = frames.at(-1).state.withClocks(clocks);
     for (const [server, store] of Object.entries(change.stores ?? {})) {
@@ -269,6 +273,12 @@ function joinFrames({ ids: [server] }, { before, after, change }) {
 
 const OPERATIONS = { put: putFrames, get: getFrames, killServer: killFrames, joinServer: joinFrames };
 
+/** For each command that starts exchanges, whether a message is one of its own. */
+const OWNS_MESSAGE = {
+  stabilize: () => true,
+  gossip: ({ from, to, lost }, ids) => ids.includes(from) && ids.includes(to) && (lost || to === ids[1]),
+};
+
 /** Returns when the pull of an exchange left, or when a message was lost. */
 const pullTime = ({ from, to, time, lost }, state) => time - (lost ? 0 : 2 * state.delay(from, to));
 
@@ -298,8 +308,8 @@ function gossipRounds(messages, state) {
   return result;
 }
 
-/** Splits the messages of stabilize into rounds, so that a server passes a write on only after it has received it. */
-function stabilizeRounds(messages) {
+/** Splits the messages of a command into rounds, so that a server passes a write on only after it has received it. */
+function commandRounds(messages) {
   if (messages.length <= MAX_SEQUENTIAL) return messages.map((message) => [message]);
   const result = [];
   const lastReceived = new Map(); // server → round
