@@ -82,6 +82,24 @@ def test_thousands_of_failed_joins() -> None:
     assert len(result.errors) == 2000 and all(error.endswith(not_running("server 7")) for error in result.errors)
 
 
+COUNT_CLIENTS = """
+import control.hosts
+def start(self, role, node_id, *more, start=control.hosts.LocalHost.start):
+    if role == "client":
+        print("forks", node_id, file=sys.stderr)
+    return start(self, role, node_id, *more)
+control.hosts.LocalHost.start = start
+sys.exit(master.main())
+"""
+
+
+@pytest.mark.long
+def test_join_of_a_server_that_is_not_running_forks_no_client() -> None:
+    with MasterProcess(begin=(sys.executable, "-c", MASTER + COUNT_CLIENTS)) as master:
+        errors = master.do("joinServer 0\njoinClient 5 1\njoinClient 6 0\njoinClient 7 6\njoinServer 1").errors
+        assert [error for error in errors if "forks" in error] == ["forks 6"]
+
+
 def test_failed_joins_leave_no_trace_file(tmp_path: Path) -> None:
     result = run(f"{FAILING}put 6 k v\njoinClient 9 3\njoinClient 8 3\n", *NO_GOSSIP, "--trace", str(tmp_path))
     assert len(result.errors) == len(ERRORS) + 2
