@@ -8,6 +8,7 @@ of replicating writes to all servers. `measure_staleness` gives the time that th
 from __future__ import annotations
 
 import heapq
+import io
 import math
 import random
 import statistics
@@ -16,10 +17,11 @@ from collections.abc import Callable
 from functools import cache
 from html import escape
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import router
 from base.formats.messages import Operation
+from base.system.output_file import write_file
 from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER, MemoryLog, SimulatedCluster
 from node.protocol.gossip_loop import GossipLoop
 from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
@@ -222,7 +224,14 @@ def plot(path: Path, largest: int) -> None:
     panels[0].legend()
     for panel in panels[1:]:
         panel.set_ylim(0, 1.1 * panel.get_ylim()[1])
-    figure.savefig(path)
+    save_figure(figure, path)
+
+
+def save_figure(figure: Any, path: Path) -> None:
+    """Write a matplotlib figure in the format that its suffix names. Raises OSError."""
+    form, image = path.suffix[1:].lower() or "png", io.BytesIO()
+    figure.savefig(image, format=form, metadata={"Date": None} if form == "svg" else None)
+    write_file(path, image.getvalue())
 
 
 # -- how stale a server may be over slow and lossy links ----------------------------------------------------
@@ -273,7 +282,7 @@ def plot_staleness(path: Path) -> None:
         panel.grid(alpha=0.3)
     panels[0].set(ylabel="seconds until all have a put", ylim=(0, None))
     panels[0].legend()
-    figure.savefig(path, metadata={"Date": None})
+    save_figure(figure, path)
 
 
 # -- how a write spreads over a hundred servers: for the lesson ---------------------------------------------
