@@ -1,15 +1,18 @@
-"""Benchmarks of the workloads that make batches fail over or abort, each against one that does not."""
+"""Benchmarks of the workloads that are hard for batches: fail-overs, aborts, and other commands in between."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from random import Random
 
-from scripts.dev.measure import Row, alternate, cluster, puts, run_script
+from scripts.dev.measure import Row, alternate, cluster, prints, puts, run_script
 
 CLIENTS = 5
 FIRST_CLIENT = 100
 STALE_KEYS = 400
+
+INTERLEAVED = {"moves": "a client moves", "links": "a link is cut or restored", "stabilize": "a stabilize"}
+"""What may follow every 10 operations of `interleaved_script`."""
 
 Run = tuple[str, ...]
 """A script, followed by the master's options."""
@@ -18,6 +21,43 @@ Run = tuple[str, ...]
 def batches() -> list[Row]:
     """Compare whole runs. Gossip is off, so that a server that is out of date stays so."""
     return [_compare(*workload) for workload in workloads()]
+
+
+def interleaved() -> list[Row]:
+    """Compare scripts that have another command after every 10 operations with running one command at a time."""
+    rows = []
+    for kind in INTERLEAVED:
+        name, script = f"{describe_interleaved(kind)}, against --no-pipeline", interleaved_script(kind)
+        rows.append(_compare(name, (script,), (script, "--no-pipeline"), 1 if kind == "stabilize" else 0.45))
+    return rows
+
+
+def describe_interleaved(kind: str) -> str:
+    return f"4,000 puts and gets, and after every 10 {INTERLEAVED[kind]}"
+
+
+def interleaved_script(kind: str) -> str:
+    """Return random puts and gets of 50 keys on 5 servers, with commands of this *kind* in between."""
+    rng, lines = Random(1), [cluster(CLIENTS, CLIENTS)]
+    homes = {FIRST_CLIENT + number: number for number in range(CLIENTS)}
+    cut = ""
+    for number in range(1, 4001):
+        client, key = rng.choice([*homes]), f"key{rng.randrange(50)}"
+        lines.append(f"put {client} {key} value{number}\n" if rng.random() < 0.5 else f"get {client} {key}\n")
+        if number % 10:
+            continue
+        if kind == "stabilize":
+            lines.append("stabilize\n")
+        elif kind == "moves":
+            old, homes[client] = homes[client], (homes[client] + rng.randrange(1, CLIENTS)) % CLIENTS
+            lines.append(f"createConnection {client} {homes[client]}\nbreakConnection {client} {old}\n")
+        elif cut:
+            lines.append(f"createConnection {cut}\n")
+            cut = ""
+        else:
+            cut = "{} {}".format(*rng.sample(range(CLIENTS), 2))
+            lines.append(f"breakConnection {cut}\n")
+    return "".join(lines) + "stabilize\n" + prints(CLIENTS)
 
 
 def _compare(name: str, run: Run, baseline: Run, goal: float) -> Row:

@@ -18,7 +18,7 @@ from base.diagnostics.tracing import read_run
 from base.system import process_table
 from scripts.dev import workload_benchmarks
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
-from scripts.dev.batch_benchmarks import batches
+from scripts.dev.batch_benchmarks import batches, interleaved
 from scripts.dev.browser import NoBrowserError, launched, opened, started_playwright
 from scripts.dev.clock_benchmarks import clocks, long_pull, siblings
 from scripts.dev.driver import ROOT
@@ -483,6 +483,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "many": many,
     "two-connections": workload_benchmarks.two_connections,
     "batches": batches,
+    "interleaved": interleaved,
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
     "clocks": clocks,

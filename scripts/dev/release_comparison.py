@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system import process_table
+from scripts.dev.batch_benchmarks import INTERLEAVED, describe_interleaved, interleaved_script
 from scripts.dev.driver import ROOT
 from scripts.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, puts, restart_script
 from scripts.dev.scale_benchmarks import has_memory_for_1000_servers
@@ -81,7 +82,14 @@ def _large_workloads() -> Iterator[tuple[str, str]]:
 
 def workloads() -> dict[str, Workload]:
     """Return the workloads by name."""
-    return {**_replication(), **_ordinary_workloads(), **_conflicts()}
+    return {**_replication(), **_ordinary_workloads(), **_interleaved(), **_conflicts()}
+
+
+def _interleaved() -> dict[str, Workload]:
+    """Return workloads that have another command after every few puts and gets."""
+    return {
+        f"interleaved-{kind}": Workload(describe_interleaved(kind), interleaved_script(kind)) for kind in INTERLEAVED
+    }
 
 
 def _replication() -> dict[str, Workload]:
