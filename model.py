@@ -123,6 +123,8 @@ class Decision(NamedTuple):
     """The writes of all puts, in order."""
     clock: ReplicaClock
     """The replica's clock after all operations."""
+    last_puts: dict[bytes, Write]
+    """By key, for the gets that follow."""
 
 
 class MergePlan(NamedTuple):
@@ -195,27 +197,26 @@ class Model:
         """Return the present winners as lines, sorted by key. The lines are formatted lazily, in chunks."""
         return map(output.lines, in_chunks(self.winners()))
 
-    def decide(self, operations: Sequence[Operation]) -> Decision:
+    def decide(self, operations: Sequence[Operation], earlier: Decision | None = None) -> Decision:
         """Compute the results of puts and gets in order, without changing the replica. Raises LatePutError.
 
         The caller must log the writes and then call `commit`. If logging fails, the writes never existed and their dots
-        are free again.
+        are free again. A batch may continue an *earlier* decision that has not been committed.
         """
-        decision = Decision({}, [], copy(self.clock))
+        decision = earlier._replace(replies={}) if earlier else Decision({}, [], copy(self.clock), {})
         values: defaultdict[int, list[bytes | None]] = defaultdict(list)  # by session
         versions: defaultdict[int, list[Version | None]] = defaultdict(list)
-        last_puts: dict[bytes, Write] = {}  # by key
         last_of = {operation.session: operation for operation in operations}
         for operation in operations:
             key, value, timestamp, session, client_clock = operation
             if value is None:
-                winner = last_puts.get(key) or self.get(key)
+                winner = decision.last_puts.get(key) or self.get(key)
                 values[session].append(winner and winner.value)
                 versions[session].append(winner and winner.version)
             else:
                 values[session].append(None)
                 versions[session].append(self.put(key, value, timestamp, client_clock, decision))
-                last_puts[key] = decision.writes[-1]
+                decision.last_puts[key] = decision.writes[-1]
             if operation is last_of[session]:
                 decision.replies[session] = Reply(values[session], versions[session], decision.clock.read())
         return decision

@@ -1,8 +1,8 @@
-"""The master's side of batches: their routes, timestamps and calls. node/protocol/batch.py has the logic."""
+"""The master's side of batches: their timestamps and calls. node/protocol/batch.py has the logic."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 
 import msgpack
@@ -14,14 +14,16 @@ from base.formats.wal import StorageError
 from base.rpc import transport
 from base.rpc.stubs import CLIENT, SERVER, Call
 from control import trace_events
-from control.concurrent_calls import CallResults, await_answers, send
+from control.batch_draft import BatchDraft
+from control.concurrent_calls import CallResults, Calls, await_answers, await_failure, send
 from control.discarded_batches import DiscardedBatches
 from control.hybrid_clock import HybridClock
 from control.language.script_reader import ScriptStep
-from control.membership import Membership, State
+from control.membership import ClientEntry, Membership
 from control.settings import Settings
 from control.supervisor import Supervisor
-from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route
+from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, WireSubBatch
+from node.protocol.connection_changes import Change
 
 _ClientAnswer = tuple[bytes | None, WireLosses]
 
@@ -45,38 +47,31 @@ class Batches:
         self._calls: BatchCalls
         self._unfinished: tuple[set[int], int] | None = None  # that batch's servers and its id
 
-    def new(self, explains_err_dep: bool, predicts_misses: bool) -> Batch:
-        """Return an empty batch that knows which commands it can accept.
-
-        With *explains_err_dep*, every ERR_DEP is a miss, since the explanation needs the stores as that get left them.
-        With *predicts_misses*, the gets of a client whose last get missed are not accepted.
-        """
-        return Batch(lambda client_id: self._route(client_id, explains_err_dep, predicts_misses))
-
-    def _route(self, client_id: int, explains_err_dep: bool, predicts_misses: bool) -> Route | None:
-        """Return where a client's sub-batch goes, or None if its commands must run alone."""
-        client = self._members.clients.get(client_id)
-        servers = list(self._members.servers_of(client)) if client is not None and client.is_presumed_alive else []
-        if client is None or not servers or State.POSTPONED in (client.state, servers[0].state):
-            return None
-        shapes = self._members.shapes
-        if shapes is not None and shapes.has_shape(client_id, client.connections):
-            return None  # one slow client would keep all the others waiting
-        can_miss = explains_err_dep or len(servers) > 1
-        return Route(servers[0].id, can_miss, can_miss and predicts_misses and client.first_server_was_stale)
-
     def report_new_deaths(self) -> None:
         """Report new deaths. Those found in a discarded batch still wait for a command that uses the dead process."""
         self._supervisor.report_deaths(used=())
 
+    def ping_untried(self, draft: BatchDraft) -> None:
+        """Kill the frozen processes that a draft's changes of connections would run into. That outdates the draft."""
+        pings: Calls[object] = {
+            member.id: (member.remote, Call(CLIENT.exposed_ping))
+            for member in draft.untried
+            if isinstance(member, ClientEntry) and member.remote is not None
+        }
+        results = await_answers(send(pings), self._settings.timeout)
+        servers = [member.id for member in draft.untried if not isinstance(member, ClientEntry)]
+        _, failures = self._supervisor.try_servers(dict.fromkeys(servers, Call(SERVER.exposed_ping)))
+        failures |= results.failures
+        failures |= dict.fromkeys(results.unresponsive, transport.UnresponsiveError(self._settings.timeout))
+        self._supervisor.kill_failed(failures)
+        for node_id in failures:
+            self._supervisor.postpone_report(self._members.member(node_id))
+
     def start(self, batch: Batch, steps: list[ScriptStep]) -> bool:
-        """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out.
+        """Send a batch without waiting. Return False, having sent nothing, if it can't get its timestamps.
 
         Its *steps* are needed only in a traced run.
         """
-        routes = batch.routes()
-        if routes is None:
-            return False
         try:
             first = self._clock.next(batch.size)
             batch_id = self._clock.next()
@@ -88,17 +83,46 @@ class Batches:
             trace_events.record_batch(steps)
             tracing.event("issued", timestamps=list(range(first, first + batch.size)))
         self._calls = BatchCalls(self._settings, self._members, self._supervisor, self._discarded)
-        self._unfinished = {route.server for route in routes.values()}, batch_id
-        batch.start(self._calls, batch_id, first, routes)
+        self._unfinished = batch.servers, batch_id
+        batch.start(self._calls, batch_id, first)
         return True
 
-    def finish(self, batch: Batch) -> Committed | Discarded:
+    def finish(self, draft: BatchDraft) -> Committed | Discarded:
         """Wait for a batch, and commit or discard it. Processes that fail are reported by later commands."""
+        batch = draft.batch
         result = batch.finish(self._calls)
         self._unfinished = None
         if isinstance(result, Discarded):
             tracing.event("discarded", first=batch.timestamps.start, count=batch.size, cause=result.cause)
+        else:
+            self._change_connections(draft.changes.net_for_clients())
+            self._change_links(draft.changes.net_for_links())
         return result
+
+    def _change_connections(self, changes: Iterable[Change]) -> None:
+        """Connect and disconnect clients. Nothing waits for them, since each runs its calls in order."""
+        for client_id, server_id, connects in changes:
+            client, address = self._members.clients[client_id], self._members.servers[server_id].address
+            if connects:
+                client.connections.append(server_id)
+                _notify(client, Call(CLIENT.exposed_create_connection, server_id, address, self._settings.timeout))
+            else:
+                client.connections.remove(server_id)
+                _notify(client, Call(CLIENT.exposed_break_connection, server_id))
+
+    def _change_links(self, changes: Collection[Change]) -> None:
+        """Restore and cut links, with at most two calls to each server."""
+        links, unsent = self._members.links, self._members.unsent_changes
+        for restores, method in (True, SERVER.exposed_create_connection), (False, SERVER.exposed_break_connection):
+            neighbours: dict[int, list[int]] = {}
+            for one, other, connects in changes:
+                if connects == restores:
+                    (links.restore if connects else links.cut)(one, other)
+                    neighbours.setdefault(one, []).append(other)
+                    neighbours.setdefault(other, []).append(one)
+            calls = {one: Call(method, tuple(others), unsent(one)) for one, others in neighbours.items()}
+            _, failures = self._supervisor.try_servers(calls)
+            self._supervisor.kill_failed(failures)
 
     def abandon(self) -> None:
         """Remove an undecided batch from persisted stores, if there is one. Call this when the run stops."""
@@ -123,17 +147,24 @@ class BatchCalls:
         self._pending: dict[int, transport.Pending[_ClientAnswer] | transport.CallError] = {}
         self._results: CallResults[_ClientAnswer] | None = None
         self._is_committed = False
+        self._batch_id = 0
+        self._servers_of: dict[int, set[int]] = {}  # by client
 
-    def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
-        remote = self._members.clients[client_id].remote
-        assert remote is not None
-        call = Call(CLIENT.exposed_prepare_batch, batch_id, members, keys, payload)
-        self._pending |= send({client_id: (remote, call)})
+    def send(self, client_id: int, batch_id: int, sub_batches: tuple[WireSubBatch, ...]) -> None:
+        client = self._members.clients[client_id]
+        assert client.remote is not None
+        servers = self._servers_of[client_id] = {server for server, *_ in sub_batches}
+        addresses = tuple((one, self._members.servers[one].address) for one in servers.difference(client.connections))
+        self._batch_id = batch_id
+        call = Call(CLIENT.exposed_prepare_batch, batch_id, sub_batches, addresses)
+        self._pending |= send({client_id: (client.remote, call)})
 
     def wait(self, client_id: int) -> MemberAnswer | None:
         timeout = BATCH_TIMEOUTS * self._settings.timeout
         if self._results is None:  # wait for all clients together, so that their timeouts don't add up
-            self._results = await_answers(self._pending, timeout)
+            self._abort_at_first_failure()
+            pids = self._supervisor.server_pids
+            self._results = await_answers(self._pending, timeout, lambda client: pids(self._servers_of[client]))
         if client_id in self._results.interrupted:
             raise transport.CallInterruptedError
         if client_id not in self._results.answers:
@@ -142,8 +173,14 @@ class BatchCalls:
             self._supervisor.postpone_report(self._members.clients[client_id])
             return None
         answers, losses = self._results.answers[client_id]
-        loss = next(iter(losses_from_wire(losses).values()), None)  # there is at most one
-        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), loss)
+        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), losses_from_wire(losses))
+
+    def _abort_at_first_failure(self) -> None:
+        """If clients move, one that gives up never sends its other sub-batches. Don't let servers wait for those."""
+        has_moves = any(len(servers) > 1 for servers in self._servers_of.values())
+        if has_moves and await_failure(self._pending, lambda answer: answer[0] is None, self._settings.timeout / 2):
+            servers = set().union(*self._servers_of.values())
+            self._supervisor.notify_servers(dict.fromkeys(servers, Call(SERVER.exposed_abort_batch, self._batch_id)))
 
     def commit(self, server_ids: Collection[int], batch_id: int) -> None:
         self._is_committed = True  # every log has its part, so it no longer matters how far these calls get
@@ -184,7 +221,10 @@ class BatchCalls:
             self.truncate(server_id, batch_id)
 
     def undo(self, client_id: int) -> None:
-        remote = self._members.clients[client_id].remote
-        assert remote is not None
-        with suppress(transport.CallError):  # the client has died, and its session with it
-            remote.notify(Call(CLIENT.exposed_undo_batch))
+        _notify(self._members.clients[client_id], Call(CLIENT.exposed_undo_batch))
+
+
+def _notify(client: ClientEntry, call: Call[None]) -> None:
+    assert client.remote is not None
+    with suppress(transport.CallError):  # the client has died, which the next command reports
+        client.remote.notify(call)

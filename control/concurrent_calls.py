@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import selectors
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Generic, NamedTuple, TypeVar
@@ -94,6 +95,25 @@ def await_answers(
                     results.unresponsive.add(node_id)
                     del deadlines[node_id]
     return results
+
+
+def await_failure(calls: PendingCalls[_R], is_failure: Callable[[_R], bool], seconds: float) -> bool:
+    """Return True as soon as any call fails, or False once all have succeeded or nothing has come for *seconds*.
+
+    The calls can be awaited again afterwards.
+    """
+    results, in_flight = _split(calls)
+    with selectors.DefaultSelector() as waiting:
+        for node_id, call in in_flight.items():
+            waiting.register(call.remote.descriptor, selectors.EVENT_READ, node_id)
+        while not results.failures and waiting.get_map() and (ready := waiting.select(seconds)):
+            for key, _ in ready:
+                with _recording_failure(results, key.data):
+                    if in_flight[key.data].poll(0):
+                        waiting.unregister(key.fd)
+                        if is_failure(in_flight[key.data].receive()):
+                            return True
+    return bool(results.failures)
 
 
 def _split(calls: PendingCalls[_R]) -> tuple[CallResults[_R], dict[int, transport.Pending[_R]]]:

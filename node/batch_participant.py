@@ -1,7 +1,7 @@
 """A server's part in the two-phase commit of a batch. protocol/batch.py has the logic; this module adds the waiting.
 
-Each client's sub-batch arrives in the thread of its connection. These threads wait for each other, and the last to
-arrive prepares all sub-batches. Until the master commits or discards them, exchanges and single operations wait.
+Each client's sub-batch arrives in the thread of its connection. These threads wait for each other, and one that
+fills a gap decides for all. Until the master commits or discards the batch, exchanges and single operations wait.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from base.formats.messages import Operation
 from base.formats.wal import StorageError, UncertainAppendError
 from base.system.deadline import Deadline
 from node import store_events
-from node.protocol.batch import ServerBatch
+from node.protocol.batch import ServerBatch, Turn
 from node.protocol.peer import Peer
 from vector_clock import LatePutError
 
@@ -39,41 +39,49 @@ class BatchParticipant:
         self._timeout = timeout
         self._after_append = after_append
         self._after_commit = after_commit
-        self._closed = threading.Condition(lock)
+        self._decided = threading.Condition(lock)
         self._ended = threading.Condition(lock)
 
     def prepare(
-        self, batch_id: int, session: int, members: int, operations: list[Operation], has_sync_failure: bool
+        self, batch_id: int, session: int, turn: Turn, operations: list[Operation], has_sync_failure: bool
     ) -> bytes | None:
         """Prepare a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
 
-        Blocks until all *members* have sent their sub-batches, for at most half the timeout.
+        Blocks until the sub-batches that the reply depends on have arrived, for at most half the timeout.
         """
-        batch = self._peer.batches.open(batch_id, members)
+        batch = self._peer.batches.open(batch_id)
         if batch is None:
             return None
         try:
-            if batch.add(session, operations):
-                self._prepare_complete(batch, has_sync_failure)
-            else:
-                self._wait(self._closed, lambda: batch.closed)
+            if batch.add(session, turn, operations):
+                self._decide(batch, has_sync_failure)
+            self._wait(self._decided, lambda: batch.closed or session in batch.replies)
         finally:
-            batch.close()
-            self._closed.notify_all()
+            if session not in batch.replies:
+                self.abort(batch_id)
         return batch.replies.get(session)
 
-    def _prepare_complete(self, batch: ServerBatch, has_sync_failure: bool) -> None:
-        """Prepare a batch that has all its sub-batches, unless it must be aborted."""
-        if has_sync_failure and any(operation.value is not None for operation in batch.operations()):
-            return  # only a put that runs alone can report this
+    def _decide(self, batch: ServerBatch, has_sync_failure: bool) -> None:
+        """Decide the operations that are ready, or abort the batch."""
+        if has_sync_failure and batch.has_puts:
+            batch.close()  # only a put that runs alone can report this
+            return
         try:
-            decision = self._peer.prepare_batch(batch)
+            self._peer.prepare_batch(batch)
         except UncertainAppendError:
             raise  # the master then kills this server, and removes the batch from its log
         except (StorageError, LatePutError):
-            return
-        self._after_append()
-        store_events.executed(batch.sub_batches, decision)
+            batch.close()
+        if batch.is_logged:
+            self._after_append()
+            store_events.executed(batch.sub_batches, batch.decision)  # a traced batch has no moves
+        self._decided.notify_all()
+
+    def abort(self, batch_id: int) -> None:
+        """Stop waiting for the rest of a batch. If it is logged already, it stays prepared."""
+        self._peer.batches.close(batch_id)
+        self._decided.notify_all()
+        self._ended.notify_all()
 
     def commit(self, batch_id: int) -> None:
         """Apply a prepared batch. Raises ValueError if it is not prepared."""
@@ -84,7 +92,7 @@ class BatchParticipant:
     def discard(self, batch_id: int) -> None:
         """Make sure that a batch has no effect. Raises StorageError."""
         self._peer.discard_batch(batch_id)
-        self._closed.notify_all()
+        self._decided.notify_all()
         self._ended.notify_all()
 
     def wait_or_refuse(self) -> str | None:

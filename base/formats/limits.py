@@ -64,6 +64,12 @@ RECOVERY_TIMEOUTS = 2
 BATCH_TIMEOUTS = 2
 """How long a client may take to answer its part of a batch."""
 
+LAST_SUB_BATCH_TIMEOUTS = 0.25
+"""A client that has spent this long on a batch aborts it rather than send another sub-batch.
+
+That one may take 1.5 timeouts if its server is frozen, and the client must still answer within `BATCH_TIMEOUTS`.
+"""
+
 AGENT_KILL_TIMEOUTS = 1.5
 """How long an agent may stall, beyond the time for the kill itself, before its whole host is given up.
 

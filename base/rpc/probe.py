@@ -15,9 +15,10 @@ from contextlib import closing
 from typing import Any
 
 from base.formats.limits import PROBE_SECONDS
+from base.formats.messages import ServerLoss
 from base.rpc.connection import ResultSlot
 from base.rpc.stubs import SERVER, Call
-from base.rpc.transport import CallError, Remote, ResourceLimitError, UnresponsiveError
+from base.rpc.transport import CallError, Remote, RemoteError, ResourceLimitError, UnresponsiveError
 from base.system.deadline import TimeBudget
 
 
@@ -72,3 +73,10 @@ class ProbingRemote(Remote):
                 return True
         except CallError as failure:
             return isinstance(failure, ResourceLimitError)
+
+
+def loss_of(failure: CallError) -> ServerLoss:
+    """Describe a client's failed call for the master."""
+    if isinstance(failure, RemoteError):
+        return ServerLoss("failed", str(failure))
+    return ServerLoss("unresponsive" if isinstance(failure, UnresponsiveError) else "died")

@@ -5,9 +5,10 @@ The real code in node/protocol/batch.py and node/protocol/stabilize.py decides h
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection
 from contextlib import suppress
-from typing import NamedTuple
+from random import Random
 
 import router
 from base.formats.commands import Command
@@ -18,20 +19,20 @@ from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
-from node.protocol.batch import MemberAnswer, ServerBatch, SubBatch
+from node.protocol.batch import ClientBatch, MemberAnswer, ServerBatch, WireSubBatch
 from node.protocol.peer import ExchangesPausedError, IdlePassError
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
 """Client faults in a batch, selected by the second argument of the `late` step.
 
-Its sub-batch arrives too late; it dies before sending; it dies after the reply; or its sub-batch arrives after the
-batch has been discarded.
+A sub-batch arrives too late; the client dies before sending it; it dies after sending it; or it dies, and the sub-batch
+arrives after the batch has been discarded. The rest of the argument selects the sub-batch.
 """
 BEFORE, AFTER, AFTER_ONE_REPLY, AT_THE_END = range(4)
 """When a server hangs in a batch, selected by the second argument of the `freeze` step.
 
-Before preparing it; after preparing it but before any reply; after replying to one client; or just before it is told
-to commit or discard.
+Before deciding; after deciding but before replying; after one reply; or just before it is told to commit or discard.
+The rest of the argument says how many such moments pass first.
 """
 
 MAX_PASSES = 10
@@ -47,6 +48,7 @@ class Interleaving:
     def __init__(self, world: World, first: int, second: int) -> None:
         self._world = world
         self._bits = first ^ second << 3
+        self._random = Random(self._bits)
 
     def next(self) -> None:
         """Run the tick and the deliveries that the next two bits select."""
@@ -58,129 +60,164 @@ class Interleaving:
                 self._world.network.remove(message)
                 self._world.arrive(message)
 
+    def shuffled(self, clients: list[BatchingClient]) -> list[BatchingClient]:
+        """Return the order in which clients send their next sub-batches."""
+        return self._random.sample(clients, len(clients))
 
-class SentSubBatch(NamedTuple):
-    """A sub-batch on its way to a client."""
 
-    client: SimulatedClient
-    batch_id: int
-    members: int
-    keys: bytes
-    payload: bytes
+class BatchingClient:
+    """A client's progress through its sub-batches."""
+
+    def __init__(self, client: SimulatedClient, sub_batches: tuple[WireSubBatch, ...]) -> None:
+        self.client = client
+        self.batch = ClientBatch(client.session)
+        self.unsent = deque(sub_batches)
+        self.awaited: int | None = None
+        """The server that has its latest sub-batch, until that replies."""
+        self.waits_in: ServerBatch | None = None
+        """That server's batch, or None if it has rejected the sub-batch."""
+        late, client.late = client.late, None
+        self._fault = None if late is None else late % 4
+        self._unsent_at_fault = 0 if late is None else len(sub_batches) - late // 4 % len(sub_batches)
+
+    def take_fault(self) -> int | None:
+        """Return the fault that strikes at the next sub-batch, if any."""
+        if len(self.unsent) != self._unsent_at_fault:
+            return None
+        fault, self._fault = self._fault, None
+        return fault
 
 
 class SimulatedBatchCalls:
     """The implementation of `node.protocol.batch.Calls` for one simulated batch."""
 
-    def __init__(
-        self, world: World, interleaving: Interleaving, server_of: dict[int, int], commands: list[Command]
-    ) -> None:
-        self._commands = commands
-        self._server_of = server_of
+    def __init__(self, world: World, interleaving: Interleaving, operations: list[tuple[Command, int]]) -> None:
+        """Prepare for a batch of these *operations*, each with the server that a serial run would send it to."""
+        self._operations = operations
         self._world = world
         self._interleaving = interleaving
-        self._sent: list[SentSubBatch] = []
-        self._sub_batches: dict[int, SubBatch] = {}
+        self._batch_id = 0
+        self._clients: dict[int, BatchingClient] = {}
+        self._active: list[BatchingClient] = []  # those that have neither finished nor died
         self._answers: dict[int, MemberAnswer] = {}
-        self._batches: dict[int, ServerBatch] = {}
         self.stores: dict[int, dict[bytes, Write]] = {}
         """Server -> its store when the master decided to commit, which is when the batch must appear to run."""
         self.lost: list[SimulatedClient] = []
         """Clients that have died."""
-        self._strays: list[SentSubBatch] = []  # from clients that have died
+        self._late: list[BatchingClient] = []
+        self._strays: list[BatchingClient] = []  # they have died
         self._frozen: set[int] = set()  # servers
 
-    def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
-        self._sent.append(SentSubBatch(self._world.clients[client], batch_id, members, keys, payload))
+    def send(self, client: int, batch_id: int, sub_batches: tuple[WireSubBatch, ...]) -> None:
+        self._batch_id = batch_id
+        self._clients[client] = BatchingClient(self._world.clients[client], sub_batches)
+        self._active.append(self._clients[client])
 
     def wait(self, client: int) -> MemberAnswer | None:
-        """Return a client's reply. The first call delivers all sub-batches."""
-        sent, self._sent = self._sent, []
-        if sent:
-            self._submit_all(sent)
+        """Return a client's reply. The first call runs all clients to their end."""
+        while self._active:
+            sent = [self._send_next(one) for one in self._interleaving.shuffled(self._active)]
+            self._interleaving.next()
+            received = [self._receive(one) for one in [*self._active]]
+            if not any(sent + received):
+                self._time_out()
         return self._answers.get(client)
 
-    def _submit_all(self, sent: list[SentSubBatch]) -> None:
-        late = []
-        for sub_batch in sent:
-            self._interleaving.next()
-            fault, sub_batch.client.late = sub_batch.client.late, None
-            if fault == LATE:
-                late.append(sub_batch)
-            elif fault in (LOST_BEFORE, STRAY):
-                self.lost.append(sub_batch.client)
-                if fault == STRAY:
-                    self._strays.append(sub_batch)
-            else:
-                self._submit(sub_batch)
-                if fault == LOST_AFTER:
-                    self.lost.append(sub_batch.client)
+    def _send_next(self, sender: BatchingClient) -> bool:
+        """Let a client send its next sub-batch, or suffer its fault. Return False if it is waiting."""
+        if sender.awaited is not None or sender in self._late:
+            return False
         self._interleaving.next()
-        for client in [sub_batch.client for sub_batch in sent]:
-            if client not in self.lost and self._server_of[client.id] in self._batches:
-                self._batches[self._server_of[client.id]].close()  # its wait for the others times out
-        for sub_batch in late:
-            self._submit(sub_batch)
-        for client in [sub_batch.client for sub_batch in sent]:
-            if client not in self.lost:
-                self._answers[client.id] = self._answer(client)
+        fault = sender.take_fault()
+        if fault == LATE:
+            self._late.append(sender)
+        elif fault == STRAY:
+            self._strays.append(sender)
+        elif fault != LOST_BEFORE:
+            self._submit(sender)
+        if fault not in (None, LATE):
+            self._active.remove(sender)
+            self.lost.append(sender.client)
+        return True
 
-    def _submit(self, sent: SentSubBatch) -> None:
-        """Deliver a sub-batch to its server, if that is still responsive."""
-        client, batch_id, members, keys, payload = sent
-        sub_batch = self._sub_batches[client.id] = SubBatch(client.session, keys, payload)
-        server = self._world.servers[self._server_of[client.id]]
-        if server.freeze == BEFORE:
-            self._freeze(server)
+    def _time_out(self) -> None:
+        """End the servers' waits, now that all clients are waiting. Only a fault may have caused that."""
+        has_failed = any(answer.answers is None for answer in self._answers.values())
+        if not (has_failed or self._late or self.lost):
+            raise InvariantError("a batch has deadlocked")
+        for sender in self._active:
+            if sender.awaited is not None and sender.waits_in is not None:
+                sender.waits_in.close()
+        self._late.clear()
+
+    def _submit(self, sender: BatchingClient) -> None:
+        """Deliver a client's next sub-batch to its server, if that is still responsive."""
+        sender.awaited, turn, keys, payload = sender.unsent.popleft()
+        operations = sender.batch.begin(keys, payload).operations(sender.client.id)
+        server = self._world.servers[sender.awaited]
+        self._may_freeze(server, BEFORE)
         if not server.running or server.id in self._frozen:
             return
-        operations = sub_batch.columns.operations(client.id)
-        batch = server.peer.batches.open(batch_id, members)
-        if batch is not None:
-            self._batches[server.id] = batch
-            if batch.add(client.id, operations):
-                self._prepare(server, batch)
+        batch = server.peer.batches.open(self._batch_id)
+        sender.waits_in = batch
+        if batch is not None and batch.add(sender.client.id, turn, operations):
+            self._prepare(server, batch)
 
-    def _freeze(self, server: SimulatedServer) -> None:
-        server.freeze = None
-        self._frozen.add(server.id)
+    def _may_freeze(self, server: SimulatedServer, moment: int) -> None:
+        """Make a server hang if that is planned for this moment."""
+        if server.freeze == moment:
+            server.freeze = None
+            self._frozen.add(server.id)
+        elif server.freeze is not None and server.freeze % 4 == moment:
+            server.freeze -= 4
 
     def _prepare(self, server: SimulatedServer, batch: ServerBatch) -> None:
         self._world.touched.add(server)
         try:
-            if server.peer.prepare_batch(batch) is not None and server.stray_put is not None:
+            server.peer.prepare_batch(batch)
+            if batch.decision is not None and server.stray_put is not None:
                 stray, server.stray_put = server.stray_put, None
                 with suppress(ExchangesPausedError):  # it waits, and times out
                     server.peer.execute([stray], self._world.now)
         except StorageError:
-            pass
+            batch.close()
         except CrashError:
             self._world.kill(server)
             return
         if server.fsync_fails:
             server.fsync_fails = False
             self._world.fail_to_sync(server)
-        if server.freeze == AFTER:
-            self._freeze(server)
+        self._may_freeze(server, AFTER)
 
-    def _answer(self, client: SimulatedClient) -> MemberAnswer:
-        """Deliver the server's reply to a client, and return the client's reply to the master."""
-        server = self._world.servers[self._server_of[client.id]]
-        batch = self._batches.get(server.id)
-        if not server.running:
-            return MemberAnswer(None, ServerLoss("died"))
-        if server.id in self._frozen:
-            return MemberAnswer(None, ServerLoss("unresponsive"))
-        reply = batch.replies.get(client.id) if batch is not None else None
-        if server.freeze == AFTER_ONE_REPLY and reply is not None:
-            self._freeze(server)  # no other client gets a reply
-        return MemberAnswer(None if reply is None else self._sub_batches[client.id].receive(reply), None)
+    def _receive(self, sender: BatchingClient) -> bool:
+        """Deliver a server's reply or its failure to a client. Return False if there is none yet."""
+        if sender.awaited is None:
+            return False
+        server, batch = self._world.servers[sender.awaited], sender.waits_in
+        if not server.running or server.id in self._frozen:
+            loss = ServerLoss("unresponsive" if server.running else "died")
+            self._finish(sender, MemberAnswer(None, {server.id: loss}))
+        elif batch is not None and sender.client.id in batch.replies:
+            self._may_freeze(server, AFTER_ONE_REPLY)
+            sender.batch.receive(batch.replies[sender.client.id])
+            sender.awaited = None
+            if not sender.unsent:
+                self._finish(sender, MemberAnswer(sender.batch.answers, {}))
+        elif batch is None or batch.closed:
+            self._finish(sender, MemberAnswer(None, {}))
+        else:
+            return False
+        return True
+
+    def _finish(self, sender: BatchingClient, answer: MemberAnswer) -> None:
+        self._active.remove(sender)
+        self._answers[sender.client.id] = answer
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         self.stores = {server: self._world.servers[server].store() for server in servers}
         self._world.ghost.end_batch(commits=True)
-        for command in self._commands:  # as if they had run one at a time
-            client, server = command.ids[0], self._server_of[command.ids[0]]
+        for command, server in self._operations:  # as if they had run one at a time
+            client = command.ids[0]
             if (write := self._world.ghost.write_of(command.value)) is not None:
                 self._world.causality.put(client, server, write)
             self._world.causality.reply(server, client)
@@ -210,7 +247,8 @@ class SimulatedBatchCalls:
         """Let gossip run, and return whether the master's next call reaches a server. If it hangs, kill it."""
         self._interleaving.next()
         server = self._world.servers[server_id]
-        if server.freeze == AT_THE_END or server_id in self._frozen:
+        self._may_freeze(server, AT_THE_END)
+        if server_id in self._frozen:
             self._world.kill(server)
         return server.running
 
@@ -222,7 +260,7 @@ class SimulatedBatchCalls:
         self._world.servers[server].unsynced.clear()
 
     def undo(self, client: int) -> None:
-        self._sub_batches[client].undo()
+        self._clients[client].batch.undo()
 
 
 class SimulatedStabilize:

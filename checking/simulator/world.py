@@ -258,6 +258,11 @@ class World(SimulatedCluster):
         if server not in client.connections:
             client.connections.append(server)
 
+    def disconnect(self, client: SimulatedClient, server: int) -> None:
+        client.session.disconnect(server)
+        if server in client.connections:
+            client.connections.remove(server)
+
     # -- gossip --------------------------------------------------------------------------------------------
 
     def tick(self, seconds: float) -> None:

@@ -53,7 +53,7 @@ from base.formats import validation
 from base.formats.delta import Delta, pack_delta, unpack_delta
 from base.formats.messages import Operation
 from model import Decision, MergePlan, Model, Pull, PullAnswer, PullRequest
-from node.protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, reply_bytes
+from node.protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches
 from node.protocol.gossip import Gossip, PeerKnowledge
 from node.protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry
@@ -246,26 +246,29 @@ class Peer:
 
         The new log is written from the replica, which does not hold the prepared writes yet.
         """
-        if self.batches.prepared is not None:
+        if self.batches.exchanges_paused:
             return False
         self._log.renew(self.model)
         return True
 
     # -- batches -------------------------------------------------------------------------------------------
 
-    def prepare_batch(self, batch: ServerBatch) -> Decision | None:
-        """Decide and log a complete batch from `batches.open`, without applying it, and fill in its replies.
+    def prepare_batch(self, batch: ServerBatch) -> None:
+        """Decide the ready operations of a batch from `batches.open`, and fill in the replies that they complete.
 
-        The batch is aborted if its answers would be too large, which returns None, or if this raises as `execute` does.
+        A complete batch is also logged, but not applied. The batch is aborted if its answers would be too large. If
+        this raises as `execute` does, the caller must close the batch.
         """
-        batch.close()
-        decision = self.model.decide(batch.operations())
-        if sum(map(reply_bytes, decision.replies.values())) > self._batch_limit:
-            return None
-        self._log_puts(decision, batch.batch_id)
-        self.batches.prepared = decision
-        batch.replies = {session: reply.pack() for session, reply in decision.replies.items()}
-        return decision
+        decision = self.model.decide(batch.take_ready(), batch.decision)
+        replies = batch.record(decision)
+        if batch.reply_bytes > self._batch_limit:
+            batch.close()
+            return
+        if batch.is_complete:
+            self._log_puts(decision, batch.batch_id)
+            batch.is_logged = True
+            batch.close()
+        batch.replies |= {session: reply.pack() for session, reply in replies.items()}
 
     def commit_batch(self, batch_id: int, now: float) -> None:
         """Apply a prepared batch. Raises ValueError if it is not prepared."""
@@ -273,7 +276,7 @@ class Peer:
         if decision is None:
             raise validation.rejection(ValueError(f"batch {batch_id} is not prepared"))
         self._apply(decision, now)
-        self.batches.prepared = None
+        self.batches.latest.decision = None
 
     def discard_batch(self, batch_id: int) -> None:
         """Make sure that a batch has no effect, however much of it has arrived.
@@ -284,7 +287,7 @@ class Peer:
         if decision is not None:
             if decision.writes:
                 self._log.discard_batch(self.model)
-            self.batches.prepared = None
+            self.batches.latest.decision = None
 
     # -- links ---------------------------------------------------------------------------------------------
 

@@ -1,12 +1,16 @@
-"""Mutants of batches: preparing, committing and discarding them, and choosing their size."""
+"""Mutants of batches: preparing, committing and discarding them, choosing their size, and spanning changes."""
 
-from mutants.mutant import Mutant, fails, violates
+from mutants.mutant import Mutant, fails, hangs, violates
+
+SPANNING = "master/test_spanning_batches.py::"
+FROZEN = SPANNING + "test_frozen_process_fails_the_line_that_first_uses_it"
+LIKE_SERIAL = "assert (stdout, errors) == run_frozen("
 
 MUTANTS = [
     Mutant(
         "a batched get misses an earlier put",
         "model.py",
-        "last_puts.get(key) or self.get(key)",
+        "decision.last_puts.get(key) or self.get(key)",
         "self.get(key)",
         violates(", not Value"),
     ),
@@ -69,8 +73,8 @@ MUTANTS = [
     Mutant(
         "a prepared batch is applied at once",
         "node/protocol/peer.py",
-        "        batch.replies = {",
-        "        self.model.commit(decision)\n        batch.replies = {",
+        "            batch.is_logged = True\n",
+        "            batch.is_logged = True\n            self.model.commit(decision)\n",
         violates("which nobody has written"),
         differential=fails(
             "master/test_aborted_batches.py::test_random_scripts_match_both_ways", "assert wrong == []", "--seeds=2"
@@ -79,14 +83,14 @@ MUTANTS = [
     Mutant(
         "a committed batch is not applied",
         "node/protocol/peer.py",
-        "        self._apply(decision, now)\n        self.batches.prepared = None\n",
-        "        self.batches.prepared = None\n",
+        "        self._apply(decision, now)\n        self.batches.latest.decision = None\n",
+        "        self.batches.latest.decision = None\n",
         violates("but has heard of"),
     ),
     Mutant(
         "exchanges continue while a batch is prepared",
         "node/protocol/batch.py",
-        "return self.prepared is not None",
+        "return self.latest.decision is not None",
         "return False",
         violates("but has heard of"),
     ),
@@ -100,24 +104,24 @@ MUTANTS = [
     Mutant(
         "a new batch replaces a prepared one",
         "node/protocol/batch.py",
-        " and self.prepared is None:",
+        " and self.latest.decision is None:",
         ":",
         fails(
             "node/protocol/test_batch.py::test_only_its_own_commit_or_discard_ends_a_batch",
-            "assert peer.batches.open(6, 1) is None",
+            "assert peer.batches.open(6) is None",
         ),
     ),
     Mutant(
         "a sub-batch is prepared after the discard",
         "node/protocol/batch.py",
-        "if (batch := self.open(batch_id, 0)) is not None:",
+        "if (batch := self.open(batch_id)) is not None:",
         "if (batch := self.latest).batch_id == batch_id:",
         violates("are still prepared after the batch"),
     ),
     Mutant(
         "the log is replaced while a batch is prepared",
         "node/protocol/peer.py",
-        "        if self.batches.prepared is not None:\n            return False\n",
+        "        if self.batches.exchanges_paused:\n            return False\n",
         "",
         violates("has come back with"),
     ),
@@ -169,7 +173,7 @@ MUTANTS = [
     Mutant(
         "batch answers have no size limit",
         "node/protocol/peer.py",
-        "if sum(map(reply_bytes, decision.replies.values())) > self._batch_limit:",
+        "if batch.reply_bytes > self._batch_limit:",
         "if False:",
         fails(
             "master/test_batching.py::test_answers_too_large_for_batch",
@@ -222,5 +226,140 @@ MUTANTS = [
             "control/test_discard_records.py::TestRuns::test_record_outlives_the_cut[stale]",
             "assert store(data) == expected",
         ),
+    ),
+    # -- batches that span changes of connections ------------------------------------------------------------
+    Mutant(
+        "a server decides before an earlier stay arrives",
+        "node/protocol/batch.py",
+        "ready = bisect_left(operations, self._until, key=_timestamp_of)",
+        "ready = len(operations)",
+        violates(", not Value"),
+    ),
+    Mutant(
+        "a server waits for all stays",
+        "node/protocol/batch.py",
+        "self.timestamps[positions[0]] if has_moves else 0",
+        "0",
+        violates("a batch has deadlocked"),
+    ),
+    Mutant(
+        "a server forgets its decision on earlier stays",
+        "node/protocol/peer.py",
+        "batch.take_ready(), batch.decision)",
+        "batch.take_ready())",
+        violates("but it was never logged"),
+    ),
+    Mutant(
+        "a get misses a put of an earlier stay",
+        "model.py",
+        "earlier._replace(replies={})",
+        "earlier._replace(replies={}, last_puts={})",
+        violates(", not Value"),
+    ),
+    Mutant(
+        "a reply in parts has the clock of its first part",
+        "node/protocol/batch.py",
+        "*reply.versions], reply.clock)",
+        "*reply.versions], earlier.clock)",
+        violates("but has heard of"),
+    ),
+    Mutant(
+        "a client that returns gets its last reply again",
+        "node/protocol/batch.py",
+        "        self.replies.pop(session, None)\n",
+        "",
+        violates(", not Value"),
+    ),
+    Mutant(
+        "exchanges continue between two stays",
+        "node/protocol/batch.py",
+        "return self.latest.decision is not None",
+        "return self.latest.decision is not None and self.latest.is_logged",
+        violates("but has heard of"),
+    ),
+    Mutant(
+        "a discard cuts a record that its batch never logged",
+        "node/protocol/batch.py",
+        "        if not self.is_logged:\n            self.decision = None\n",
+        "",
+        violates("reports corruption in intact files"),
+    ),
+    Mutant(
+        "stays are undone from first to last",
+        "node/protocol/batch.py",
+        "self._begun.pop().undo()",
+        "self._begun.pop(0).undo()",
+        violates("a discarded batch has changed the session of"),
+    ),
+    Mutant(
+        "a client that gives up keeps its earlier stays",
+        "node/protocol/batch.py",
+        "self._discard(calls, losses, replies.keys())",
+        "self._discard(calls, losses, answers.keys())",
+        violates("a discarded batch has changed the session of"),
+    ),
+    Mutant(
+        "a client is not rerouted when it moves",
+        "node/protocol/batch.py",
+        "        self._routes.pop(client, None)\n",
+        "",
+        violates("but has heard of"),
+        differential=fails(SPANNING + "test_random_scripts_match_no_pipeline[plain]", "assert batched == serial"),
+    ),
+    Mutant(
+        "a connection that is made again keeps its place",
+        "node/protocol/connection_changes.py",
+        "return [*self._broken.values(), *made]",
+        "return [*(one for one in self._broken.values() if one.server not in self.connections(one.end)), *made]",
+        violates("with the connections"),
+    ),
+    Mutant(
+        "the two directions of a link are different links",
+        "node/protocol/connection_changes.py",
+        "min(change.end, change.server), max(change.end, change.server)",
+        "change.end, change.server",
+        violates("other links than its commands make"),
+    ),
+    Mutant(
+        "a batch spans changes while gossip runs",
+        "control/console/runners/script_runner.py",
+        "cluster.gossips or ",
+        "",
+        fails(SPANNING + "test_no_batch_spans_a_change_that_could_be_seen", "assert spanned_changes("),
+    ),
+    Mutant(
+        "a batch spans a createConnection that fails",
+        "control/batch_draft.py",
+        "            if connects:\n",
+        "            if False:\n",
+        fails(SPANNING + "test_random_scripts_match_no_pipeline[plain]", "assert batched == serial"),
+    ),
+    Mutant(
+        "a batch changes the links of a frozen server",
+        "control/console/runners/script_runner.py",
+        "if draft.untried:",
+        "if False:",
+        fails(FROZEN + "[an end of a link]", LIKE_SERIAL),
+    ),
+    Mutant(
+        "a death in a batch is reported at its first change",
+        "control/cluster.py",
+        "() if command.name in CONNECTION_COMMANDS else None",
+        "None",
+        fails(FROZEN + "[a move's server]", LIKE_SERIAL),
+    ),
+    Mutant(
+        "servers wait for a client that has given up",
+        "control/batches.py",
+        "            self._abort_at_first_failure()\n",
+        "",
+        hangs(SPANNING + "test_abort_ends_the_waits_of_other_servers", "TimeoutExpired"),
+    ),
+    Mutant(
+        "a client goes on moving until it is killed",
+        "node/batch_sender.py",
+        " or time.monotonic() > last_start",
+        "",
+        fails(SPANNING + "test_client_with_many_slow_stays_is_not_killed", "assert result == run("),
     ),
 ]

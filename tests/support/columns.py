@@ -5,7 +5,11 @@ from __future__ import annotations
 import msgpack
 
 from base.formats.messages import Columns, Operation
+from node.protocol.batch import END
 from vector_clock import NodeClock
+
+ONLY, FIRST_OF_TWO, SECOND_OF_TWO = (0, END), (0, 0), (1, END)
+"""The turns of a server's sub-batches in a batch without moves."""
 
 
 def pack_columns(operations: list[Operation]) -> Columns:

@@ -1,8 +1,9 @@
-"""Run a script, batching the puts and gets that are already waiting in its input.
+"""Run a script, batching the puts, gets and changes of connections that are already waiting in its input.
 
 Collecting a batch never waits for input, so a harness that writes one line and waits for the answer gets it. The next
-batch is collected while the cluster executes the current one. node/protocol/batch.py explains why batches don't change
-the output. The lines of a discarded batch are put back into the script, and collected again.
+batch is collected while the cluster executes the current one, unless that changes connections. node/protocol/batch.py
+explains why batches don't change the output. The lines of a discarded batch are put back into the script, and collected
+again.
 """
 
 from __future__ import annotations
@@ -12,14 +13,16 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from base.diagnostics import tracing
+from base.formats.messages import Done
 from base.system.text import first_invisible, is_blank_or_comment
+from control.batch_draft import CONNECTION_COMMANDS, BatchDraft
 from control.console.output.progress import ProgressBar, progress_bar_for
 from control.console.output.streams import hidden_when_writing, write_all
 from control.console.output.text_output import line_formatter
 from control.console.runners.command_runner import CommandRunner
 from control.console.runners.gossip_hold import GossipHold
 from control.language import grammar
-from control.language.script_reader import RawLines, Script, ScriptStep
+from control.language.script_reader import RawLines, Script, ScriptStep, parse_step
 from control.output_paths import is_own_output
 from control.settings import Arguments
 from node.protocol.batch import BATCH_BYTES, Batch, Committed, Discarded
@@ -37,7 +40,7 @@ MAX_EARLY_JOINS = 16
 class PendingBatch(NamedTuple):
     """A batch that has not started yet, and the lines that it came from."""
 
-    batch: Batch
+    draft: BatchDraft
     source: RawLines
 
     @property
@@ -46,9 +49,9 @@ class PendingBatch(NamedTuple):
         return range(self.source.first_number, self.source.first_number + len(self.source.lines))
 
     def lines_at(self, positions: list[int]) -> list[int]:
-        """Return the line numbers of the commands at these positions in the batch."""
+        """Return the line numbers of the puts and gets at these positions in the batch."""
         numbered = zip(self.lines, self.source.lines, strict=True)
-        numbers = [number for number, line in numbered if not is_blank_or_comment(line)]
+        numbers = [number for number, line in numbered if grammar.OPERATION.fullmatch(line.strip(grammar.SPACE_OR_TAB))]
         return [numbers[position] for position in positions]
 
 
@@ -120,7 +123,7 @@ class ScriptRunner:
                 if self._arguments.batching and script.has_backlog() and not (commands := self._run_joins(script)):
                     pending = self._collect(script)
             if pending is not None:
-                self._hold.before_step(is_command=pending.batch.size > 0, lines=len(pending.lines))
+                self._hold.before_step(is_command=pending.draft.batch.size > 0, lines=len(pending.lines))
                 commands, pending = self._run_batch(script, pending)
             elif not commands:
                 if (step := script.next()) is None:
@@ -136,26 +139,35 @@ class ScriptRunner:
         source = script.take(lambda line: grammar.leading_command(line) in JOINS, MAX_EARLY_JOINS)
         steps = list(script.steps(source))
         with self._runner.cluster.launcher.starting_early([step.command for step in steps if step.command]):
-            for done, step in enumerate(steps):
-                self._hold.before_step(is_command=step.command is not None, lines=len(steps) - done)
-                self._runner.run_step(step)
+            return self._run_one_by_one(steps)
+
+    def _run_one_by_one(self, steps: list[ScriptStep]) -> int:
+        """Run the steps that were taken last from the script, and return their number."""
+        for done, step in enumerate(steps):
+            self._hold.before_step(is_command=step.command is not None, lines=len(steps) - done)
+            self._runner.run_step(step)
         return len(steps)
 
-    def _run_one_by_one(self, script: Script, source: RawLines) -> None:
-        for step in script.steps(source):
-            self._runner.run_step(step)
+    def _may_span_changes(self) -> bool:
+        """Return whether nobody could tell if createConnection and breakConnection took effect after a batch.
+
+        Gossip would cross the wrong links, a trace shows when each link changed, and a new connection may be shaped.
+        """
+        cluster = self._runner.cluster
+        return not (cluster.gossips or tracing.on or cluster.members.shapes is not None)
 
     def _collect(self, script: Script) -> PendingBatch | None:
         """Take the waiting lines that can form a batch, or return None if there are none. Never blocks."""
         first, is_json = script.number + 1, self._arguments.json
-        batch = self._runner.cluster.batches.new(is_json, predicts_misses=not self._planner.knows_misses(first))
+        draft = BatchDraft(self._runner.cluster.members, is_json, not self._planner.knows_misses(first))
+        batch = draft.batch
 
         def accept(line: bytes) -> bool:
             if batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
                 return False
             match = grammar.OPERATION.fullmatch(line.strip(grammar.SPACE_OR_TAB))
             if match is None:
-                return not is_json and is_blank_or_comment(line)
+                return not is_json if is_blank_or_comment(line) else accept_change(line)
             put_client, put_key, value, get_client, get_key = match.groups()
             client_id, key = int(put_client or get_client), put_key or get_key
             if not key.isascii() and first_invisible(key):  # needs the full parser, and may cause a warning
@@ -165,28 +177,37 @@ class ScriptRunner:
             batch.add(client_id, key, value)
             return True
 
+        def accept_change(line: bytes) -> bool:
+            if not (batch.size and grammar.leading_command(line) in CONNECTION_COMMANDS and self._may_span_changes()):
+                return False
+            command = parse_step(line, "").command
+            return command is not None and draft.add_change(command)
+
         source = script.take(accept, self._planner.max_lines(first))
-        return PendingBatch(batch, source) if source.lines else None
+        return PendingBatch(draft, source) if source.lines else None
 
     def _run_batch(self, script: Script, pending: PendingBatch) -> tuple[int, PendingBatch | None]:
         """Execute a batch. Return the number of commands that are done, and the next batch, collected meanwhile."""
         runner, batches = self._runner, self._runner.cluster.batches
-        batch, source = pending
-        if not may_form_batch(batch.size, pending.lines):
-            self._run_one_by_one(script, source)
-            return batch.size, None
+        draft, source = pending
+        if not may_form_batch(draft.batch.size, pending.lines):
+            return self._run_one_by_one(list(script.steps(source))), None
         runner.begin_step(next(script.steps(source)))
         batches.report_new_deaths()
+        if draft.untried:
+            batches.ping_untried(draft)
+        if draft.is_outdated or (draft.change_count and not self._may_span_changes()):
+            script.put_back(source)
+            return 0, None
         # Plain output can be built from the batch alone, so the lines are parsed only if something records them.
         is_recorded = runner.output.needs_every_command or runner.history is not None or tracing.on
         steps = list(script.steps(source)) if is_recorded else []
         if runner.history is not None:  # the commands in flight are the first ones, from a discarded batch
             runner.history.invoke([step.command for step in steps[runner.history.in_flight :] if step.command])
-        if not batches.start(batch, steps):
-            self._run_one_by_one(script, source)
-            return batch.size, None
-        following = self._collect(script)
-        result = batches.finish(batch)
+        if not batches.start(draft.batch, steps):
+            return self._run_one_by_one(list(script.steps(source))), None
+        following = None if draft.change_count else self._collect(script)
+        result = batches.finish(draft)
         if isinstance(result, Discarded):
             if following is not None:
                 script.put_back(following.source)
@@ -194,16 +215,18 @@ class ScriptRunner:
             self._planner.discarded(pending.lines, pending.lines_at(result.misses))
             return 0, None
         self._planner.committed(pending.lines)
-        self._print(batch, result, steps)
-        return batch.size, following
+        self._print(draft.batch, result, steps)
+        return draft.batch.size + draft.change_count, following
 
     def _print(self, batch: Batch, result: Committed, steps: list[ScriptStep]) -> None:
         """Print the answers of a batch, and record them if its *steps* have been parsed."""
         runner = self._runner
         if steps:
-            for step, outcome in zip(steps, batch.outcomes(result), strict=True):
+            outcomes = iter(batch.outcomes(result))
+            for step in steps:
                 assert step.command is not None
-                runner.complete(step, step.command, outcome)
+                is_change = step.command.name in CONNECTION_COMMANDS
+                runner.complete(step, step.command, Done() if is_change else next(outcomes))
         else:
             runner.output.append(batch.printed(result))
         runner.flush()

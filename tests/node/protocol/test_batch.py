@@ -8,12 +8,25 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.columns import pack_columns
 from support.versions import version_of
 
 from base.formats.messages import NoValue, Operation, Reply, StaleAnswers, Stored, Value
 from checking.simulator.cluster import MemoryLog
 from model import Decision
-from node.protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch, reply_bytes
+from node.protocol.batch import (
+    ANSWER_BYTES,
+    END,
+    Batch,
+    ClientBatch,
+    Committed,
+    Discarded,
+    MemberAnswer,
+    Route,
+    SubBatch,
+    WireSubBatch,
+    reply_bytes,
+)
 from node.protocol.peer import ExchangesPausedError, Peer
 from node.protocol.session import Session
 from vector_clock import Dot, NodeClock, Replica, Version
@@ -57,18 +70,20 @@ class LocalCalls:
             [(session.versions(), session.clock) for session in self.sessions.values()],
         ]
 
-    def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
-        peer, _ = self.servers[SERVER_OF[client]]
+    def send(self, client: int, batch_id: int, sub_batches: tuple[WireSubBatch, ...]) -> None:
+        ((server, turn, keys, payload),) = sub_batches  # the simulator has the clients that move
+        peer, _ = self.servers[server]
         sub_batch = self._sub_batches[client] = SubBatch(self.sessions[client], keys, payload)
-        batch = peer.batches.open(batch_id, members)
+        batch = peer.batches.open(batch_id)
         assert batch is not None
-        if batch.add(client, sub_batch.columns.operations(client)):
+        if batch.add(client, turn, sub_batch.columns.operations(client)):
+            assert batch.is_complete, "without moves, a server decides once"
             peer.prepare_batch(batch)
 
     def wait(self, client: int) -> MemberAnswer | None:
         peer, _ = self.servers[SERVER_OF[client]]
         reply = peer.batches.latest.replies.get(client)
-        return MemberAnswer(None if reply is None else self._sub_batches[client].receive(reply), None)
+        return MemberAnswer(None if reply is None else self._sub_batches[client].receive(reply), {})
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         for server in servers:
@@ -92,15 +107,14 @@ def batch_of(commands: Commands, can_miss: Collection[int] = ()) -> Batch:
     """Return a batch in which the clients *can_miss* have a second server."""
     batch = Batch(lambda client: Route(SERVER_OF[client], client in can_miss))
     for client, key, value in commands:
+        assert batch.accepts(client, value is None)
         batch.add(client, key, value)
     return batch
 
 
 def run(batch: Batch, calls: LocalCalls) -> Committed | Discarded:
     """Run a batch with timestamps from 100."""
-    routes = batch.routes()
-    assert routes is not None
-    batch.start(calls, 1, 100, routes)
+    batch.start(calls, 1, 100)
     return batch.finish(calls)
 
 
@@ -169,34 +183,31 @@ def test_accepts() -> None:
     assert [batch.accepts(client, is_get=True) for client in routes] == [True, False, False]
 
 
-def test_routes_are_those_at_the_start() -> None:
-    """A server may die after a batch has been collected."""
-    routes = {10: Route(0, can_miss=True)}
-    batch = Batch(routes.get)
-    assert batch.accepts(10, is_get=True)
-    batch.add(10, b"k", None)
-    routes[10] = Route(1, can_miss=False)
-    assert batch.routes() == routes
-    routes.clear()
-    assert batch.routes() is None
+def test_size_counts_keys_and_values() -> None:
+    batch = batch_of([(10, b"key", b"value"), (12, b"other key", None)])
+    assert (batch.size, batch.bytes) == (2, 17)
 
 
-def test_size_and_bytes() -> None:
-    batch = batch_of([(10, b"key", b"value"), (12, b"k", None), (10, b"k", b"")])
-    assert (batch.size, batch.bytes) == (3, 10)
-    assert sorted(batch.sub_batches) == [10, 12]
+def test_client_stops_when_its_answers_could_outgrow_a_message() -> None:
+    """Each server limits only its own answers."""
+    batch = ClientBatch(Session())
+    reply = Reply([bytes(ANSWER_BYTES // 2)], [version_of(1, Dot(Replica(0, 1), 1))], NodeClock()).pack()
+    for is_full in (False, True):
+        batch.begin(*pack_columns([Operation(b"k", None, 2)])[:2])
+        batch.receive(reply)
+        assert batch.is_full == is_full
 
 
 # -- the server's side -------------------------------------------------------------------------------------
 
 
 def prepare_put(peer: Peer, batch_id: int) -> Decision:
-    batch = peer.batches.open(batch_id, 1)
+    batch = peer.batches.open(batch_id)
     assert batch is not None
-    assert batch.add(10, [Operation(b"k", b"v", batch_id, 10)])
-    decision = peer.prepare_batch(batch)
-    assert decision is not None
-    return decision
+    assert batch.add(10, (0, END), [Operation(b"k", b"v", batch_id, 10)])
+    peer.prepare_batch(batch)
+    assert batch.decision is not None
+    return batch.decision
 
 
 def test_prepared_batch_is_logged_but_not_applied() -> None:
@@ -220,7 +231,7 @@ def test_only_its_own_commit_or_discard_ends_a_batch() -> None:
     prepare_put(peer, 5)
     with pytest.raises(ExchangesPausedError):
         peer.execute([Operation(b"stray", b"v", 4)], 0.0)
-    assert peer.batches.open(6, 1) is None
+    assert peer.batches.open(6) is None
     for other in (4, 6):
         peer.discard_batch(other)
         with pytest.raises(ValueError, match="not prepared"):
@@ -240,15 +251,8 @@ def test_repeated_discard_removes_nothing_else() -> None:
 def test_sub_batch_after_discard_is_rejected() -> None:
     peer, _ = started_peer()
     peer.discard_batch(5)
-    assert peer.batches.open(5, 1) is None
-    assert peer.batches.open(6, 1) is not None
-
-
-def test_size_counts_keys_and_values() -> None:
-    batch = Batch(lambda client: None)
-    batch.add(5, b"key", b"value")
-    batch.add(5, b"other key", None)
-    assert (batch.size, batch.bytes) == (2, 17)
+    assert peer.batches.open(5) is None
+    assert peer.batches.open(6) is not None
 
 
 def test_size_of_a_reply_counts_each_distinct_clock() -> None:

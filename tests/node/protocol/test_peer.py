@@ -13,6 +13,7 @@ from base.formats.messages import Operation
 from base.formats.wal import StorageError
 from checking.simulator.cluster import MemoryLog
 from model import Model
+from node.protocol.batch import END
 from node.protocol.gossip_loop import GossipLoop
 from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer
 from node.protocol.shaping import NO_SHAPE, Shape
@@ -90,9 +91,9 @@ def test_full_disk_rejects_whole_answer() -> None:
 def test_log_renewal_waits_for_commit() -> None:
     server, disk = peer(0)
     assert server.renew_log()
-    batch = server.batches.open(1, 1)
+    batch = server.batches.open(1)
     assert batch is not None
-    batch.add(5, [Operation(b"k", b"v", 1)])
+    batch.add(5, (0, END), [Operation(b"k", b"v", 1, session=5)])
     server.prepare_batch(batch)
     assert not server.renew_log()
     server.commit_batch(1, 0.0)

@@ -1,0 +1,80 @@
+"""A batch while the master collects it: which commands it can take, given the state of the cluster."""
+
+from __future__ import annotations
+
+from base.formats.commands import Command
+from control.language.grammar import CommandError
+from control.membership import ClientEntry, Member, Membership, State
+from node.protocol.batch import Batch, Route
+from node.protocol.connection_changes import Change, ConnectionChanges
+
+CONNECTION_COMMANDS = ("createConnection", "breakConnection")
+
+
+class BatchDraft:
+    """The puts and gets of a batch, and the changes of connections between them. It makes no remote calls."""
+
+    def __init__(self, members: Membership, explains_err_dep: bool, predicts_misses: bool) -> None:
+        """Create an empty draft.
+
+        With *explains_err_dep*, every ERR_DEP is a miss, since the explanation needs the stores as that get left them.
+        With *predicts_misses*, the gets of a client whose last get missed are not accepted.
+        """
+        self._members = members
+        self._explains_err_dep = explains_err_dep
+        self._predicts_misses = predicts_misses
+        self._assumed: dict[Member, State] = {}
+        self.batch = Batch(self._route)
+        self.changes = ConnectionChanges(lambda client: members.clients[client].connections, members.links.are_linked)
+        self.change_count = 0
+        """The number of createConnection and breakConnection commands."""
+        self.untried: set[Member] = set()
+        """The members that such a command would call before any put or get. A frozen one would make it fail."""
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether a process that the draft depends on has died, or has been reported, since it was collected."""
+        return any(member.state is not state for member, state in self._assumed.items())
+
+    def _assume_state(self, *members: Member) -> None:
+        for member in members:
+            self._assumed.setdefault(member, member.state)
+
+    def _route(self, client_id: int) -> Route | None:
+        """Return where a client's commands go at this point, or None if they must run alone."""
+        client = self._members.clients.get(client_id)
+        if client is None or not client.is_presumed_alive:
+            return None
+        connections = self.changes.connections(client_id)
+        servers = [server for one in connections if (server := self._members.servers[one]).is_presumed_alive]
+        if not servers or State.POSTPONED in (client.state, servers[0].state):
+            return None
+        shapes = self._members.shapes
+        if shapes is not None and shapes.has_shape(client_id, connections):
+            return None  # one slow client would keep all the others waiting
+        self._assume_state(client, *servers)
+        can_miss = self._explains_err_dep or len(servers) > 1
+        return Route(servers[0].id, can_miss, can_miss and self._predicts_misses and client.first_server_was_stale)
+
+    def add_change(self, command: Command) -> bool:
+        """Add a createConnection or breakConnection, and return True, unless it may fail and must run alone."""
+        connects = command.name == "createConnection"
+        try:
+            end, server = self._members.ends_of_connection(*command.ids)
+            if connects:
+                self._members.check_running(end, server)
+        except CommandError:
+            return False
+        if State.POSTPONED in (end.state, server.state):
+            return False
+        self._assume_state(end, server)
+        self.change_count += 1
+        change = Change(end.id, server.id, connects)
+        if not isinstance(end, ClientEntry):
+            if self.changes.add_for_link(change):
+                self.untried.update(one for one in (end, server) if one.id not in self.batch.servers)
+        elif self.changes.add_for_client(change):
+            self.batch.reroute(end.id)
+            if end.id not in self.batch.clients:
+                self.untried.add(end)
+        return True
