@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 from support.playing import PlayProcess, played
 
+from checking.outcomes.analysis import outcomes
+from checking.outcomes.forcing import forcing_script
 from scripts.dev.driver import processes, run, wait_until
 from tools.play.goals import GOALS, find_missing_part
 from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
@@ -203,6 +205,15 @@ def test_typed_comments_change_no_lesson(play: PlayProcess) -> None:
     assert play.lines()[place : place + 4] == ["printStore 1", "#> my note", "#> ", "stabilize"]
     open_file(play, play.lines(), 4)
     assert hops(play.until_done()[place + 3]) == [(0, 1, True)]
+
+
+@pytest.mark.long
+def test_outcomes_lesson_cites_the_script_that_it_describes() -> None:
+    text = "\n".join(catalogue()["9-outcomes"].lines)
+    found = outcomes(text.encode())
+    script = forcing_script(found, found.outcomes[int(text.partition("--script ")[2][0]) - 1])
+    assert b"get 6 colour\ngossip 0 1\nget 6 colour\n" in script
+    assert (len(found.outcomes), run(script).stdout.split()[:2]) == (9, [b"colour:ERR_KEY", b"colour:red"])
 
 
 def test_cart_ends_with_at_most_two_pages_of_text_alone() -> None:
