@@ -18,7 +18,6 @@ from pathlib import Path
 
 from base.formats.commands import COMMAND_NAMES
 from base.system.output_file import AnyPath
-from base.system.output_file import open_output as open_output
 from base.system.text import WHITESPACE_PATTERN, LineSplitter, NotTextError, is_blank_or_comment, stripped
 
 SAMPLE_BYTES = 1 << 20

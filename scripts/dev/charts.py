@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
+from checking.simulator.measurements import save_figure
 from scripts.dev.measure import cluster, median, puts, timed_master
 from scripts.dev.scale_benchmarks import cluster_sizes, join_costs, run_mesh
 
@@ -56,4 +59,4 @@ def plot(path: str) -> None:
     for axes in figure.axes:
         axes.grid(alpha=0.3)
     matplotlib.rcParams["svg.hashsalt"] = "daadkvs"
-    figure.savefig(path, metadata={"Date": None} if path.endswith(".svg") else None)
+    save_figure(figure, Path(path))
