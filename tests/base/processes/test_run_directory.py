@@ -32,7 +32,7 @@ def test_full_tmp_is_replaced_by_tmpdir(limit: str) -> None:
 
 def test_errors_name_a_deleted_run_directory(tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval=0", f"--data-dir={tmp_path}") as master:
-        master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
+        master.do("joinServer 0\njoinServer 1\njoinClient 5 1\nput 5 k v")
         master.pids()
         assert master.run_directory is not None
         shutil.rmtree(master.run_directory)

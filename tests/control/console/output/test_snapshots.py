@@ -113,7 +113,7 @@ def test_exchange_that_brings_only_a_clock(tmp_path: Path) -> None:
     (tmp_path / "clock").write_text("1\n")
     with Run(gossip_interval=0, data_dir=tmp_path) as cluster:
         cluster.script("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
-        (empty,) = Observer(cluster).after("stabilize")["empty_exchanges"]
+        (empty,) = Observer(cluster).after("gossip 1 0")["empty_exchanges"]
     assert (empty["from"], empty["to"], empty["versions"]) == (1, 0, [])
     assert (counters(empty["clock"]), counters(empty["merged"])) == ([(7, 3)], [(0, 1), (7, 3)])
 
