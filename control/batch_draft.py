@@ -11,6 +11,40 @@ from node.protocol.connection_changes import Change, ConnectionChanges
 CONNECTION_COMMANDS = ("createConnection", "breakConnection")
 
 
+class _Routes:
+    """Finds the clients' routes. It is apart from the draft, which a reference cycle would keep in memory."""
+
+    def __init__(
+        self, members: Membership, changes: ConnectionChanges, explains_err_dep: bool, predicts_misses: bool
+    ) -> None:
+        self._members = members
+        self._changes = changes
+        self._explains_err_dep = explains_err_dep
+        self._predicts_misses = predicts_misses
+        self.assumed: dict[Member, State] = {}
+        """The states that the draft depends on."""
+
+    def assume_states(self, *members: Member) -> None:
+        for member in members:
+            self.assumed[member] = member.state
+
+    def of(self, client_id: int) -> Route | None:
+        """Return where a client's commands go at this point, or None if they must run alone."""
+        client = self._members.clients.get(client_id)
+        if client is None or not client.is_presumed_alive:
+            return None
+        connections = self._changes.connections(client_id)
+        servers = [server for one in connections if (server := self._members.servers[one]).is_presumed_alive]
+        if not servers or State.POSTPONED in (client.state, servers[0].state):
+            return None
+        shapes = self._members.shapes
+        if shapes is not None and shapes.has_shape(client_id, connections):
+            return None  # one slow client would keep all the others waiting
+        self.assume_states(client, *servers)
+        can_miss = self._explains_err_dep or len(servers) > 1
+        return Route(servers[0].id, can_miss, can_miss and self._predicts_misses and client.first_server_was_stale)
+
+
 class BatchDraft:
     """The puts and gets of a batch, and the changes of connections between them. It makes no remote calls."""
 
@@ -21,11 +55,9 @@ class BatchDraft:
         With *predicts_misses*, the gets of a client whose last get missed are not accepted.
         """
         self._members = members
-        self._explains_err_dep = explains_err_dep
-        self._predicts_misses = predicts_misses
-        self._assumed: dict[Member, State] = {}
-        self.batch = Batch(self._route)
         self.changes = ConnectionChanges(lambda client: members.clients[client].connections, members.links.are_linked)
+        self._routes = _Routes(members, self.changes, explains_err_dep, predicts_misses)
+        self.batch = Batch(self._routes.of)
         self.change_count = 0
         """The number of createConnection and breakConnection commands."""
         self.untried: set[Member] = set()
@@ -34,27 +66,7 @@ class BatchDraft:
     @property
     def is_outdated(self) -> bool:
         """Whether a process that the draft depends on has died, or has been reported, since it was collected."""
-        return any(member.state is not state for member, state in self._assumed.items())
-
-    def _assume_state(self, *members: Member) -> None:
-        for member in members:
-            self._assumed.setdefault(member, member.state)
-
-    def _route(self, client_id: int) -> Route | None:
-        """Return where a client's commands go at this point, or None if they must run alone."""
-        client = self._members.clients.get(client_id)
-        if client is None or not client.is_presumed_alive:
-            return None
-        connections = self.changes.connections(client_id)
-        servers = [server for one in connections if (server := self._members.servers[one]).is_presumed_alive]
-        if not servers or State.POSTPONED in (client.state, servers[0].state):
-            return None
-        shapes = self._members.shapes
-        if shapes is not None and shapes.has_shape(client_id, connections):
-            return None  # one slow client would keep all the others waiting
-        self._assume_state(client, *servers)
-        can_miss = self._explains_err_dep or len(servers) > 1
-        return Route(servers[0].id, can_miss, can_miss and self._predicts_misses and client.first_server_was_stale)
+        return any(member.state is not state for member, state in self._routes.assumed.items())
 
     def add_change(self, command: Command) -> bool:
         """Add a createConnection or breakConnection, and return True, unless it may fail and must run alone."""
@@ -67,7 +79,7 @@ class BatchDraft:
             return False
         if State.POSTPONED in (end.state, server.state):
             return False
-        self._assume_state(end, server)
+        self._routes.assume_states(end, server)
         self.change_count += 1
         change = Change(end.id, server.id, connects)
         if not isinstance(end, ClientEntry):

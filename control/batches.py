@@ -94,7 +94,7 @@ class Batches:
         self._unfinished = None
         if isinstance(result, Discarded):
             tracing.event("discarded", first=batch.timestamps.start, count=batch.size, cause=result.cause)
-        else:
+        elif draft.change_count:
             self._change_connections(draft.changes.net_for_clients())
             self._change_links(draft.changes.net_for_links())
         return result

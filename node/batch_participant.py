@@ -110,4 +110,4 @@ class BatchParticipant:
 
     def _wait(self, condition: threading.Condition, is_done: Callable[[], bool]) -> bool:
         """Wait for *is_done*, or return False after half the timeout."""
-        return Deadline(self._timeout / 2).wait(lambda seconds: condition.wait_for(is_done, seconds))
+        return is_done() or Deadline(self._timeout / 2).wait(lambda seconds: condition.wait_for(is_done, seconds))

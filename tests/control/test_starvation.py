@@ -6,7 +6,9 @@ import signal
 import sys
 
 import pytest
+from support.batches import PADDING
 from support.errors import not_running, timed_out
+from support.sync_journal import MASTER
 
 from daadkvs import Run
 from scripts.dev.driver import MasterProcess, send_signal
@@ -38,6 +40,29 @@ def test_starved_cluster(script: str, lines: list[str]) -> None:
             deprioritize(pids.values())
             output = master.do(script)
         assert (output.errors, output.lines) == ([], lines)
+
+
+SOME_WORK = """
+import time
+def prepare(self, *args, prepare=server.Server.exposed_prepare_batch):
+    while self._options.server == 2 and time.thread_time() < 0.1:
+        pass
+    return prepare(self, *args)
+server.Server.exposed_prepare_batch = prepare
+sys.exit(master.main())
+"""
+
+
+def test_client_that_moves_to_a_starved_server_in_a_batch() -> None:
+    """The client sleeps, and the master has not connected it to that server yet."""
+    program = (sys.executable, "-c", MASTER + SOME_WORK)
+    with MasterProcess("--gossip-interval", "0", "--timeout", "0.3", begin=program) as master:
+        assert master.do(f"{PADDING}{CLUSTER}\njoinServer 2").errors == []
+        pids = master.pids()
+        with busy_loops(3, seconds=2), deprioritized_session(pids["spawner"]):
+            deprioritize([pids["server 2"]])
+            output = master.do("get 5 k\ncreateConnection 6 2\nbreakConnection 6 1\nput 6 k w\nget 6 k")
+        assert output == (b"k:v\nk:w\n", [])
 
 
 def test_frozen_client_in_a_batch_kills_no_other() -> None:

@@ -62,7 +62,7 @@ def random_lines(rng: Random) -> Iterator[str]:
     rare = rng.choice((0.2, 1, 3))
     weights = {"put": 40, "get": 40, "comment": 1}
     weights |= {kind: rng.choice((1, 8, 30)) for kind in ("move", "link")} | {"client": rng.choice((0, 1, 6))}
-    weights |= {"kill": rare / 3, "join": rare, "print": rare, "stabilize": rare, "fail": rare}
+    weights |= {"kill": rare / 3, "join": rare, "print": rare, "stabilize": rare, "gossip": rare, "fail": rare}
     keys = rng.choice((3, 40))
     for number, kind in enumerate(rng.choices([*weights], [*weights.values()], k=500)):
         client, (server, other), key = rng.choice(CLIENTS), rng.sample(SERVERS, 2), f"k{rng.randrange(keys)}"
@@ -79,6 +79,7 @@ def random_lines(rng: Random) -> Iterator[str]:
             "join": [f"joinServer {server}"],
             "print": [f"printStore {server}"],
             "stabilize": ["stabilize"],
+            "gossip": [f"gossip {server} {other}"],
             "fail": [rng.choice(FAILING)],
         }[kind]
     yield from (f"put {client} clock-of-{client} v" for client in CLIENTS)

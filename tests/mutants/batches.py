@@ -342,6 +342,13 @@ MUTANTS = [
         fails(FROZEN + "[an end of a link]", LIKE_SERIAL),
     ),
     Mutant(
+        "a batch starts although a death has outdated it",
+        "control/console/runners/script_runner.py",
+        "draft.is_outdated or ",
+        "",
+        fails(FROZEN + "[an end of a link]", LIKE_SERIAL),
+    ),
+    Mutant(
         "a death in a batch is reported at its first change",
         "control/cluster.py",
         "() if command.name in CONNECTION_COMMANDS else None",
