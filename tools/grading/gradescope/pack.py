@@ -26,6 +26,7 @@ _MODULES = (
     "base/environment.py",
     "base/formats/commands.py",
     "base/formats/limits.py",
+    "base/formats/omissions.py",
     "base/system/*.py",
     "tools/grading/**/*.py",
 )
