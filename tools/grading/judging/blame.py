@@ -9,13 +9,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Container, Iterator, Mapping
 
+from base.formats.omissions import abridged
+from base.system.display import listed
 from tools.grading.judging.case import Case
-from tools.grading.judging.guarantees import ERR_KEY, Access, GuaranteeChecker, RunViolation, disagreement
+from tools.grading.judging.guarantees import ERR_KEY, Access, GuaranteeChecker, Kind, RunViolation, disagreement
 from tools.grading.judging.shared_checkers import Answer, Checkpoint
 from tools.grading.judging.spread import Agreement
 
 Violations = dict[tuple[int, bytes], RunViolation]
 """By script line and key."""
+
+_MAX_REPEATS = 8
 
 
 def check_answers(case: Case, answers: Mapping[int, Answer]) -> Violations:
@@ -44,7 +48,30 @@ def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -
         for read, other in _outvoted([read for read in reads if (read.line, key) not in revised]):
             (revised if other.line < read.line else shared)[read.line, key] = disagreement(agreement, read, other)
     # The violations that a prefix of the script shows come first.
-    return [violation for part in (revised, shared) for _, violation in sorted(part.items())]
+    return [violation for part in (revised, shared) for _, violation in sorted(_join_repeats(answers, part).items())]
+
+
+def _join_repeats(answers: Container[int], violations: Violations) -> Violations:
+    """Report answers that contradict the same earlier answer in the same way as one fault: that one may be wrong."""
+    joined: Violations = {}
+    groups: dict[tuple[int, bytes], tuple[set[int], list[int]]] = {}  # by the first: what all cite, and the others
+    firsts: dict[tuple[int, bytes, Kind], int] = {}  # by the cited answer
+    for (line, key), violation in sorted(violations.items()):
+        cited = {one for one in violation.evidence if one < line and one in answers and (one, key) not in violations}
+        candidates = (firsts.get((one, key, violation.kind)) for one in sorted(cited))
+        if first := next((first for first in candidates if first and groups[first, key][0] & cited), None):
+            groups[first, key][0].intersection_update(cited)
+            groups[first, key][1].append(line)
+        else:
+            joined[line, key], groups[line, key] = violation, (cited, [])
+            firsts |= {(one, key, violation.kind): line for one in cited}
+    for first, (cited, later) in groups.items():
+        if later:
+            lines = listed(abridged([*map(str, later)], _MAX_REPEATS, mark="{}"))
+            subject = f"The answers to lines {lines} have" if len(later) > 1 else f"The answer to line {lines} has"
+            message = f"{joined[first].message} {subject} the same conflict with line {max(cited)}."
+            joined[first] = joined[first]._replace(message=message)
+    return joined
 
 
 def _follow_keys(

@@ -5,7 +5,7 @@ Everything here describes the division of the output that was marked, so that no
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import replace
 
 from tools.grading.judging.blame import assign_blame, check_answers
@@ -88,6 +88,18 @@ def rivals_of(
             if is_as_good(spans):
                 yield case.questions[other].line
             short = other
+
+
+def repeating_neighbours(
+    case: Case, output: ParsedOutput, matched: Matched, number: int, correct: Collection[bytes]
+) -> list[int]:
+    """Return the script lines whose answers may have been repeated, if an answer has one line too many."""
+    (start, end), printed = matched.spans[number], output.answers
+    lines = [line for _, line in printed[start:end]]
+    edges = [start - 1] * (start > 0 and printed[start - 1] == printed[start] and {*lines[1:]} == {*correct})
+    edges += [end] * (printed[end : end + 1] == [printed[end - 1]] and {*lines[:-1]} == {*correct})
+    spans = zip(case.questions, matched.spans, strict=True)
+    return [question.line for question, (first, last) in spans if any(first <= at < last for at in edges)]
 
 
 def _may_be_correct(case: Case, output: ParsedOutput, number: int, span: Span) -> bool:

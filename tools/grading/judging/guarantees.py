@@ -20,6 +20,7 @@ from enum import Enum
 from typing import NamedTuple, assert_never
 
 from base.formats.commands import Command, CommandName
+from base.formats.omissions import abridged
 from base.system.display import capital, listed, printable
 from tools.grading.judging.case import ERRORS
 from tools.grading.judging.spread import Agreement, Spread, union
@@ -28,6 +29,8 @@ from tools.grading.judging.write_order import WriteOrder, bits
 ERR_KEY, ERR_DEP = ERRORS
 
 UNKNOWN_DATA_HINT = "did the program alter what was put, or is a server or a data file left over from an earlier run?"
+
+_MAX_CITED = 8
 
 TIE = "The output doesn't show"
 """The start of each sentence that gives equally good explanations."""
@@ -353,14 +356,20 @@ class GuaranteeChecker:
         if older is None or self._puts[older].node == self._puts[newer].node:
             return _violation(kind, read, sentence, *cited)
         winner, loser = (printable(self._puts[write].value) for write in (newer, older))
-        line = self._order.established_in(older, newer)
-        if line == self._puts[newer].line:
+        chain = self._order.chain(older, newer)
+        if chain == [(self._puts[newer].line, newer)]:
             seen = self._predecessors[newer]
-            return _violation(kind, read, f"{sentence}; {seen} before writing {winner}", *cited, seen.line, line)
-        violation = _violation(
-            kind, read, f"{sentence}; line {line} implies that {winner} supersedes {loser}", *cited, line
+            sentence += f"; {seen} before writing {winner}"
+            return _violation(kind, read, sentence, *cited, seen.line, self._puts[newer].line)
+        steps = {line for line, _ in chain}
+        steps |= {self._predecessors[write].line for line, write in chain if line == self._puts[write].line}
+        lines = [*map(str, sorted(steps))]
+        reason = (
+            f"lines {listed(abridged(lines, _MAX_CITED, mark='{}'))} imply" if lines[1:] else f"line {lines[0]} implies"
         )
-        return violation._replace(contradicts=line)
+        violation = _violation(kind, read, f"{sentence}; {reason} that {winner} supersedes {loser}", *cited, *steps)
+        last, write = max(chain)
+        return violation._replace(contradicts=0 if last == self._puts[write].line else last)
 
 
 def disagreement(agreement: Agreement, read: Access, other: Access) -> RunViolation:

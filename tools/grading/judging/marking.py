@@ -13,7 +13,7 @@ from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
-from tools.grading.judging.diagnosis import describe_extra_lines, find_bugs, rivals_of
+from tools.grading.judging.diagnosis import describe_extra_lines, find_bugs, repeating_neighbours, rivals_of
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
 from tools.grading.judging.guarantees import TIE, Kind, RunViolation
@@ -69,7 +69,7 @@ class Difference(NamedTuple):
     more_why: int = 0
     more_unmatched: int = 0
     rivals: tuple[int, ...] = ()
-    """The script lines whose answers could just as well be the incomplete one."""
+    """The script lines whose answers could just as well be the one with a line too few or too many."""
 
     @property
     def got_text(self) -> str:
@@ -208,7 +208,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
                 why = ("The program was killed here, so this answer may be incomplete.",)
             elif rivals:
                 others = " or ".join(f"line {line}" for line in rivals)
-                why = (f"{TIE} whether a line is missing from this answer, or from the answer to {others}.",)
+                fault = "many" if len(got or ()) > len(correct) else "few"
+                why = (f"{TIE} whether this answer has a line too {fault}, or the answer to {others}.",)
             shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
             omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
             differences.append(Difference(question.line, to_text(question.text), *shown, *omitted, rivals))
@@ -279,8 +280,11 @@ def _with_same_mark(case: Case, output: ParsedOutput, scored: _Scored, spans: li
 
 
 def _rivals(case: Case, output: ParsedOutput, scored: _Scored, number: int) -> tuple[int, ...]:
-    """Return the script lines whose answers could just as well lack the line that this answer lacks."""
-    if len(scored.matched.answers[number] or ()) >= len(scored.nearest[number]):
+    """Return the script lines whose answers could just as well have the line too few, or too many."""
+    surplus = len(scored.matched.answers[number] or ()) - len(scored.nearest[number])
+    if surplus == 1:
+        return tuple(repeating_neighbours(case, output, scored.matched, number, scored.nearest[number].values()))
+    if surplus >= 0:
         return ()
 
     def is_as_good(spans: list[Span]) -> bool:

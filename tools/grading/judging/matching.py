@@ -103,7 +103,7 @@ def spans_as_printed(questions: Sequence[Question], printed: Sequence[Line], spa
 
 
 def spans_with_whole_stores(questions: Sequence[Question], printed: Sequence[Line], spans: list[Span]) -> list[Span]:
-    """Give each store the extra lines next to it that have other keys, and don't repeat a neighbour's line."""
+    """Give each store the extra lines next to it that have a value for another key."""
     spans = [*spans]
     for number in (number for number, question in enumerate(questions) if question.key is None):
         start, end = spans[number]
@@ -123,8 +123,7 @@ def spans_with_whole_stores(questions: Sequence[Question], printed: Sequence[Lin
 def _is_new_entry(printed: Sequence[Line], position: int, keys: set[bytes]) -> bool:
     """Check whether a line can join a store with these keys, and add its key."""
     key, line = printed[position]
-    is_repeated = printed[max(0, position - 1) : position + 2].count(printed[position]) > 1
-    is_new = key not in keys and line[len(key) + 1 :] not in ERRORS and not is_repeated
+    is_new = key not in keys and line[len(key) + 1 :] not in ERRORS
     keys.add(key)
     return is_new
 

@@ -14,12 +14,12 @@ def bits(writes: int) -> Iterator[int]:
 
 
 class WriteOrder:
-    """A transitive "older than" relation that remembers which script line established each pair."""
+    """A transitive "older than" relation that remembers which script lines established it."""
 
     def __init__(self) -> None:
         self._older: list[int] = []
         self._newer: list[int] = []
-        self._evidence: list[tuple[tuple[int, int], ...]] = []  # for each write: (line, writes found to be older)
+        self._evidence: list[tuple[tuple[int, int], ...]] = []  # for each write: (line, writes that it beat there)
 
     def copy(self) -> WriteOrder:
         """Return an independent copy."""
@@ -49,10 +49,19 @@ class WriteOrder:
         for write in bits(older & ~self._older[winner]):
             self._newer[write] |= newer
         for write in bits(newer):
-            if added := older & ~self._older[write]:
-                self._older[write] |= added
-                self._evidence[write] += ((line, added),)
+            self._older[write] |= older
+        self._evidence[winner] += ((line, losers & ~(1 << winner)),)
 
-    def established_in(self, older: int, newer: int) -> int:
-        """Return the line in which the order of two writes became known."""
-        return next(line for line, writes in self._evidence[newer] if writes >> older & 1)
+    def chain(self, older: int, newer: int) -> list[tuple[int, int]]:
+        """Return the fewest steps that show the order of two writes, oldest first: each a line and its winner."""
+        chains: dict[int, list[tuple[int, int]]] = {newer: []}
+        waiting = [newer]
+        for winner in waiting:
+            for line, losers in self._evidence[winner]:
+                if losers >> older & 1:
+                    return [(line, winner), *chains[winner]]
+                for loser in bits(losers & self._newer[older]):
+                    if loser not in chains:
+                        chains[loser] = [(line, winner), *chains[winner]]
+                        waiting.append(loser)
+        raise ValueError(f"write {older} is not known to be older than write {newer}")

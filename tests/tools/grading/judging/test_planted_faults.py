@@ -90,6 +90,9 @@ def false_claim(case: Case, correct: Answers, fault: Planted) -> str:
             return f"neither the line nor an equally good one is named: {rows} {text}"
         if any(fault.line not in {line, *named_lines(why)} for line, why in rows.items()) and len(rows) > 1:
             return f"other answers are blamed too: {rows}"
+        kinds = [violation.kind for violation in result.violations if violation.line not in (0, fault.line)]
+        if len(kinds) > len({*kinds}):
+            return f"one fault is counted several times: {rows}"
         return ""
     if not is_named:
         return f"the line is not named: {rows} {text}"
