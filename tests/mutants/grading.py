@@ -111,4 +111,14 @@ MUTANTS = [
             "ValueError: too many values to unpack",
         ),
     ),
+    Mutant(
+        "one of two equally good readings is stated as a fact",
+        "tools/grading/judging/fewest_faults.py",
+        "reading = _absorb(first, others)",
+        "reading = first",
+        fails(
+            "tools/grading/judging/test_readings.py::test_equally_good_readings_are_a_tie[guarantees]",
+            "assert sentence.startswith(TIE)",
+        ),
+    ),
 ]

@@ -51,27 +51,30 @@ def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -
     return [violation for part in (revised, shared) for _, violation in sorted(_join_repeats(answers, part).items())]
 
 
-def _join_repeats(answers: Container[int], violations: Violations) -> Violations:
+def _join_repeats(answers: Mapping[int, Answer], violations: Violations) -> Violations:
     """Report answers that contradict the same earlier answer in the same way as one fault: that one may be wrong."""
-    joined: Violations = {}
     groups: dict[tuple[int, bytes], tuple[set[int], list[int]]] = {}  # by the first: what all cite, and the others
-    firsts: dict[tuple[int, bytes, Kind], int] = {}  # by the cited answer
+    firsts: dict[object, int] = {}  # by the cited line, and the way
     for (line, key), violation in sorted(violations.items()):
         cited = {one for one in violation.evidence if one < line and one in answers and (one, key) not in violations}
-        candidates = (firsts.get((one, key, violation.kind)) for one in sorted(cited))
+        is_disagreement = violation.kind is Kind.CONVERGENCE and violation.contradicts
+        way = key, violation.kind, is_disagreement and answers[line].get(key)
+        candidates = (firsts.get((one, way)) for one in sorted(cited))
         if first := next((first for first in candidates if first and groups[first, key][0] & cited), None):
             groups[first, key][0].intersection_update(cited)
             groups[first, key][1].append(line)
         else:
-            joined[line, key], groups[line, key] = violation, (cited, [])
-            firsts |= {(one, key, violation.kind): line for one in cited}
-    for first, (cited, later) in groups.items():
-        if later:
-            lines = listed(abridged([*map(str, later)], _MAX_REPEATS, mark="{}"))
-            subject = f"The answers to lines {lines} have" if len(later) > 1 else f"The answer to line {lines} has"
-            message = f"{joined[first].message} {subject} the same conflict with line {max(cited)}."
-            joined[first] = joined[first]._replace(message=message)
-    return joined
+            groups[line, key] = cited, []
+            firsts |= {(one, way): line for one in cited}
+    return {subject: _with_repeats(violations[subject], *group) for subject, group in groups.items()}
+
+
+def _with_repeats(violation: RunViolation, cited: set[int], later: list[int]) -> RunViolation:
+    if not later:
+        return violation
+    lines = listed(abridged([*map(str, later)], _MAX_REPEATS, mark="{}"))
+    subject = f"The answers to lines {lines} have" if len(later) > 1 else f"The answer to line {lines} has"
+    return violation._replace(message=f"{violation.message} {subject} the same conflict with line {max(cited)}.")
 
 
 def _follow_keys(

@@ -42,16 +42,12 @@ def find_bugs(case: Case, matched: Matched, wrong: Container[int], unsure: Conta
 
 def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noise: Sequence[bytes]) -> Iterator[str]:
     """Describe the first extra answer and the first of the *noise*, and count the others."""
-    describe, printed = FormatFaults(case, output), output.answers
+    describe = FormatFaults(case, output)
     spans = dict(zip((question.line for question in case.questions), matched.spans, strict=True))
     if matched.extra:
-        owners = {position: line for line, span in spans.items() for position in range(*span)}
-        first = last = position = next(position for position in range(len(printed)) if position not in owners)
-        while first and printed[first - 1] == printed[position]:
-            first -= 1
-        while printed[last + 1 : last + 2] == [printed[position]]:
-            last += 1
-        repeats = [describe.repeated(owners[at], position) for at in range(first, last + 1) if at in owners]
+        used = {position for span in matched.spans for position in range(*span)}
+        position = next(position for position in range(len(output.answers)) if position not in used)
+        repeats = [describe.repeated(line, position) for line in _answers_with_line(case, output, matched, position)]
         fault = tie_of(repeats) if len(repeats) > 1 else (repeats or [describe.extra(spans, position, 1)])[0]
         yield fault.message + _in_all(len(matched.extra), "extra answers")
     if noise:
@@ -94,12 +90,22 @@ def repeating_neighbours(
     case: Case, output: ParsedOutput, matched: Matched, number: int, correct: Collection[bytes]
 ) -> list[int]:
     """Return the script lines whose answers may have been repeated, if an answer has one line too many."""
-    (start, end), printed = matched.spans[number], output.answers
-    lines = [line for _, line in printed[start:end]]
-    edges = [start - 1] * (start > 0 and printed[start - 1] == printed[start] and {*lines[1:]} == {*correct})
-    edges += [end] * (printed[end : end + 1] == [printed[end - 1]] and {*lines[:-1]} == {*correct})
+    start, end = matched.spans[number]
+    lines = [line for _, line in output.answers[start:end]]
+    edges = [start] * ({*lines[1:]} == {*correct}) + [end - 1] * ({*lines[:-1]} == {*correct})
+    found = {line for edge in edges for line in _answers_with_line(case, output, matched, edge)}
+    return sorted(found - {case.questions[number].line})
+
+
+def _answers_with_line(case: Case, output: ParsedOutput, matched: Matched, position: int) -> list[int]:
+    """Return the script lines whose answers have part of the run of equal lines around a position."""
+    printed, first, stop = output.answers, position, position + 1
+    while first and printed[first - 1] == printed[position]:
+        first -= 1
+    while stop < len(printed) and printed[stop] == printed[position]:
+        stop += 1
     spans = zip(case.questions, matched.spans, strict=True)
-    return [question.line for question, (first, last) in spans if any(first <= at < last for at in edges)]
+    return [question.line for question, (start, end) in spans if max(start, first) < min(end, stop)]
 
 
 def _may_be_correct(case: Case, output: ParsedOutput, number: int, span: Span) -> bool:

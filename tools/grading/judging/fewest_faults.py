@@ -33,6 +33,11 @@ _MAX_READINGS = 8
 _MAX_LISTED = 8
 """Possibilities in the message of a tie."""
 
+_MAX_FORMAT_FAULTS = 3
+"""With more, the lines may be assigned to the wrong commands, so no violation of a guarantee is reported."""
+
+_FORMAT_FIRST = "Only the first faults of the format are shown. Fix them, so that the guarantees can be checked."
+
 _Fault = tuple[RunViolation, bytes]
 """A violation, and its key if it violates a guarantee."""
 
@@ -56,6 +61,7 @@ class _Read(NamedTuple):
     end: int
     answer: Answer | None
     """None if it is missing or can't be checked."""
+    is_malformed: bool = False
 
 
 class _Reading(NamedTuple):
@@ -82,21 +88,33 @@ def explain_output(case: Case, divisions: Divisions, describe: FormatFaults) -> 
     reading = _absorb(first, others)
     reads = [read for read in reading.reads if read.line not in reading.disputed]
     answers = {read.line: read.answer for read in reads if read.answer is not None}
-    shared = [fault for fault in reading.faults if fault not in reading.doubtful]
-    facts = [violation for violation, _ in shared if violation.kind is Kind.FORMAT]
-    found = {(violation.line, key): violation for violation, key in shared if key}
-    malformed = {line for violation in facts for line in violation.lines}
-    if reading.doubtful and any(key for _, key in (*reading.faults, *reading.doubtful)):
-        found = check_answers(case, answers)  # A violation is a fact only if it needs no disputed answer.
-    faults = {*reading.faults, *reading.doubtful}
-    real = {violation.line for violation, key in faults if key}
-    facts += [one for one in assign_blame(case, answers, found) if one.line in real or one.line not in malformed]
-    possible = [one for one, key in faults if one not in facts and (one.line, key) not in found]
-    if reading.doubtful and possible:
-        facts.append(tie_of(possible))
-    missing = [violation.unanswered for violation in facts if violation.unanswered]
+    violations = _violations(case, reading, answers)
+    missing = [violation.unanswered for violation in violations if violation.unanswered]
     spans = {read.line: (read.start, read.end) for read in reads}
-    return Explanation(_in_order(facts), answers, spans, reading.ends_at or min(missing, default=0))
+    return Explanation(violations, answers, spans, reading.ends_at or min(missing, default=0))
+
+
+def _violations(case: Case, reading: _Reading, answers: dict[int, Answer]) -> list[RunViolation]:
+    """Report the faults that are certain, and one tie of the others."""
+    faults = {*reading.faults, *reading.doubtful}
+    facts = [one for one, key in reading.faults if not key and (one, key) not in reading.doubtful]
+    format_faults = [one for one, key in faults if not key]
+    if _format_faults(reading) > _MAX_FORMAT_FAULTS:
+        possible = [one for one in format_faults if one not in facts]
+        *first, last = _in_order([*facts, tie_of(possible)] if possible else facts)[:_MAX_FORMAT_FAULTS]
+        return [*first, last._replace(message=f"{last.message} {_FORMAT_FIRST}")]
+    sound = {read.line: answers[read.line] for read in reading.reads if read.line in answers and not read.is_malformed}
+    found = {(one.line, key): one for one, key in reading.faults if key and (one, key) not in reading.doubtful}
+    if reading.doubtful and len(format_faults) < len(faults):
+        found = check_answers(case, sound)  # A violation is a fact only if it needs no disputed answer.
+    facts += assign_blame(case, sound, {(line, key): one for (line, key), one in found.items() if line in sound})
+    facts += [one for (line, _), one in found.items() if line not in sound]
+    possible = [one for one, key in faults if one not in facts and (one.line, key) not in found]
+    return _in_order([*facts, tie_of(possible)] if possible else facts)
+
+
+def _format_faults(reading: _Reading) -> int:
+    return sum(not key for _, key in reading.faults)
 
 
 def _in_order(violations: list[RunViolation]) -> list[RunViolation]:
@@ -157,12 +175,19 @@ class _Search:
                 number += 1
                 if number == len(case.questions):
                     break
+                if self._is_hopeless(readings):
+                    return [one for one in readings if (one.position, one.cost) == readings[0][:2]]
             else:
                 for reading in readings:
                     reading.checker.apply(line, command)
         complete = [self._skip(one, levels[-1].skips.get(one.position)) for one in readings]
         least = min(reading.cost for reading in complete)
         return [reading for reading in complete if reading.cost == least]
+
+    def _is_hopeless(self, readings: list[_Reading]) -> bool:
+        """Check whether the rest can't change the report. That on a crash says how far the program got."""
+        is_cut_off = self._divisions.is_cut_off_at(len(self._divisions.pairs))
+        return not is_cut_off and all(_format_faults(reading) > 3 * _MAX_FORMAT_FAULTS for reading in readings)
 
     def _advance(self, readings: list[_Reading], question: Question, level: Level, after: Level) -> list[_Reading]:
         """Extend the readings by one answer, most promising first, and keep those that may still win."""
@@ -249,13 +274,15 @@ class _Search:
             faults.append((describe.repeated(line, end, whole=True), b""))
         if faults:
             step = step._replace(cost=max(step.cost, cost_of(wrong) + self._steps.cost_of_copy(step.copied)))
-        return self._extend(reading, step, faults, _Read(line, start, end, answer if is_known else None))
+        return self._extend(
+            reading, step, faults, _Read(line, start, end, answer if is_known else None, bool(malformed))
+        )
 
     def _extend(self, reading: _Reading, step: Step, faults: list[_Fault], *reads: _Read) -> _Reading:
         """Take a step. A second fault of the format loses a tie, if the output can be read without any."""
         cost = reading.cost + step.cost
         if faults and self._divisions.is_well_formed:
-            cost += any(not key for _, key in faults) and any(not key for _, key in reading.faults)
+            cost += any(not key for _, key in faults) and _format_faults(reading) > 0
         return _Reading(
             step.end, cost, reading.checker, reading.reads + reads, (*reading.faults, *faults), *reading[5:]
         )

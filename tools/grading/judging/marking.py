@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from base.formats.omissions import more
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
@@ -161,8 +160,6 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     for violation in violations:
         reasons.setdefault(violation.line, []).append(violation.message)
     notes = reasons.pop(0, [])
-    if len(notes) > _MAX_SENTENCES:  # The last may quote stderr.
-        notes[_MAX_SENTENCES - 2 : -1] = [f"({more(len(notes) - _MAX_SENTENCES + 1, 'fault')} are left out here.)"]
     if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
         notes += notes_of_stderr(run)
     differences = tuple(
@@ -177,7 +174,11 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
         for line, why in sorted(reasons.items())
     )
     result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _start_of_output(run.stdout))
-    result = result._replace(excerpt=_excerpt(case, violations[0], verdict.answers))
+    first = violations[0]
+    cited = [line for other in violations if first.line and other.line == first.line for line in other.evidence]
+    result = result._replace(
+        excerpt=_excerpt(case, first._replace(evidence=(*first.evidence, *cited)), verdict.answers)
+    )
     if differences:
         result = result._replace(answers=_first_answers(verdict.answers.items()))
     return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
@@ -186,60 +187,74 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
 def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
     """Mark a run line by line against the nearest correct output."""
     output = ParsedOutput(case, run.stdout)
-    free = case.settings.order == "free"
     finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
     scored = _align(case, output, finished)
-    matched, nearest, gained, total, _ = scored
-    interrupted = _interrupted_answer(case, run, matched)
+    matched, _, gained, total, _ = scored
     ends_early = _ends_early(case, output, scored)
-    differences: list[Difference] = []
-    first_fault = None
-    rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
-    for number, (question, got, correct, (unmatched, more_unmatched)) in enumerate(rows):
-        if _score(got, correct, free) < max(1, len(correct)):
-            if explain and not differences:
-                case = explain(case)
-            alternatives = case.allowed.alternatives(nearest, number)
-            expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
-            why = tuple(_why(case, number, got, correct, finished))
-            may_have_rivals = len(differences) < _MAX_TIES and not (unmatched or has_crashed(run, ends_early))
-            rivals = _rivals(case, output, scored, number) if may_have_rivals else ()
-            if number == interrupted:
-                why = ("The program was killed here, so this answer may be incomplete.",)
-            elif rivals:
-                others = " or ".join(f"line {line}" for line in rivals)
-                fault = "many" if len(got or ()) > len(correct) else "few"
-                why = (f"{TIE} whether this answer has a line too {fault}, or the answer to {others}.",)
-            shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
-            omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
-            differences.append(Difference(question.line, to_text(question.text), *shown, *omitted, rivals))
-            if first_fault is None:
-                keys = [key for key, _ in with_keys({*(got or ())} ^ {*correct.values()}, case.keys)[0]]
-                first_fault = about_answer(case, question.line, keys, got or ())._replace(lines=rivals)
+    crashed, interrupted = has_crashed(run, ends_early), _interrupted_answer(case, run, matched)
+    differences = tuple(_differences(case, output, scored, crashed, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
-    wrong = {difference.line for difference in differences}
+    if crashed and not differences:
+        notes[1:1] = _progress(case, matched)
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
-    if has_crashed(run, ends_early) and not differences:
-        notes[1:1] = _progress(case, matched)
-    bugs = find_bugs(case, matched, wrong, unsure) if differences else []
+    bugs = find_bugs(case, matched, {one.line for one in differences}, unsure) if differences else []
     notes += [bug.message for bug in bugs]
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
-    result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_start_of_output(run.stdout))
-    if first_fault:
+    result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
+    if differences:
         answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
-        fault = next((bug for bug in bugs if bug.line == first_fault.line), first_fault)
-        return result._replace(answers=_first_answers(answers.items()), excerpt=_excerpt(case, fault, answers))
+        first = next((bug for bug in bugs if bug.line == differences[0].line), None)
+        first = first or _as_violation(case, scored, differences[0])
+        return result._replace(answers=_first_answers(answers.items()), excerpt=_excerpt(case, first, answers))
     if case.questions and case.settings.credit == "script" and not matched.extra:
         return result._replace(sole_fault=" ".join(notes))
     return result
+
+
+def _differences(
+    case: Case,
+    output: ParsedOutput,
+    scored: _Scored,
+    crashed: bool,
+    interrupted: int | None,
+    explain: Callable[[Case], Case] | None,
+) -> Iterator[Difference]:
+    """Describe each wrong answer. *interrupted* is the number of the question at which the program was killed."""
+    matched, nearest, free = scored.matched, scored.nearest, case.settings.order == "free"
+    rows = enumerate(zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True))
+    wrong = [(number, row) for number, row in rows if _score(row[1], row[2], free) < max(1, len(row[2]))]
+    if explain and wrong:
+        case = explain(case)
+    for index, (number, (question, got, correct, (unmatched, more_unmatched))) in enumerate(wrong):
+        alternatives = case.allowed.alternatives(nearest, number)
+        expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
+        why = tuple(_why(case, number, got, correct, scored.finished))
+        rivals = () if index >= _MAX_TIES or unmatched or crashed else _rivals(case, output, scored, number)
+        if number == interrupted:
+            why = ("The program was killed here, so this answer may be incomplete.",)
+        elif rivals:
+            others = " or ".join(f"line {line}" for line in rivals)
+            amount = "many" if len(got or ()) > len(correct) else "few"
+            why = (f"{TIE} whether this answer has a line too {amount}, or the answer to {others}.",)
+        shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
+        omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
+        yield Difference(question.line, to_text(question.text), *shown, *omitted, rivals)
+
+
+def _as_violation(case: Case, scored: _Scored, difference: Difference) -> RunViolation:
+    """Cite the script lines that bear on a wrong answer."""
+    number = [question.line for question in case.questions].index(difference.line)
+    got = scored.matched.answers[number] or ()
+    keys = [key for key, _ in with_keys({*got} ^ {*scored.nearest[number].values()}, case.keys)[0]]
+    return about_answer(case, difference.line, keys, got)._replace(lines=difference.rivals)
 
 
 class _Scored(NamedTuple):

@@ -32,9 +32,9 @@ FAULT = 1 << 20
 _MARGIN = 3 * FAULT - FAULT // 2
 """How far a position may fall behind the best."""
 
-_MAX_POSITIONS = 16
+_MAX_POSITIONS = 32
 
-_MAX_SKIPPED = 64
+_MAX_SKIPPED = 16
 """Extra lines in a row, except at the end of the output."""
 
 _MAX_FAULTS_OF_END = 2
@@ -115,11 +115,14 @@ class Steps:
                         reached[step.end] = cost + step.cost
             costs = self._promising(number + 1, reached, natural.get(line, ()))
             yield level
-        pairs, first = self._divisions.pairs, self._size - 1  # where the run of equal lines at the end begins
-        while first > 0 and pairs[first - 1] == pairs[-1]:
-            first -= 1
-        extra = range(0 if self._is_malformed else first + 1, self._size)
-        skips = {start: Step(self._size, cost_of(self._size - start)) for start in costs if start in extra}
+        repeats = self._size  # where the repetitions at the end begin
+        while self._is_repeated(repeats - 1):
+            repeats -= 1
+        skips = {
+            start: Step(self._size, (self._size - start) * cost_of(1) + (start < repeats))
+            for start in costs
+            if (0 if self._is_malformed else repeats) <= start < self._size
+        }
         yield Level(skips, {}, {self._size: 0, self.ended: 0})
 
     def _rank(self, number: int, position: int, cost: int) -> int:
@@ -145,16 +148,19 @@ class Steps:
         limit = _MARGIN + min(self._rank(number, start, cost) for start, cost in costs.items()) if firsts else 0
         for first in firsts:
             for start in range(first, min(first + _MAX_SKIPPED, self._size)):
-                cost = costs[start] + cost_of(1)
+                step = Step(start + 1, cost_of(1) + (not self._is_repeated(start)))  # A repetition wins a tie.
+                cost = costs[start] + step.cost
                 if start in skips or not self._may_skip(start) or self._rank(number, start + 1, cost) > limit:
                     break
-                skips[start] = Step(start + 1, cost_of(1))
+                skips[start] = step
                 costs[start + 1] = min(cost, costs.get(start + 1, cost))
         return skips
 
     def _may_skip(self, start: int) -> bool:
-        pairs = self._divisions.pairs
-        return self._is_malformed or (0 < start < self._size and pairs[start] == pairs[start - 1])
+        return self._is_malformed or self._is_repeated(start)
+
+    def _is_repeated(self, position: int) -> bool:
+        return 0 < position < self._size and self._divisions.pairs[position] == self._divisions.pairs[position - 1]
 
     def _get_steps(self, number: int, key: bytes, start: int, is_wrong: _Verdicts) -> list[Step]:
         missing = Step(start, cost_of(1) - (start in self._garbled))
@@ -171,7 +177,7 @@ class Steps:
         must_be_sorted = self._divisions.sorts_stores and self._has_store_beside(number)
         shown: set[bytes] = set()
         wrong, lacking, last = 0, len(required), b""
-        for end in range(start, self._size + 1):
+        for end in range(start, min(self._size, start + 2 * len(self._case.keys) + _MAX_POSITIONS) + 1):
             size = end - start
             cost = 0 if b"" in shown else cost_of(wrong + lacking)
             yield Step(end, cost)

@@ -59,12 +59,13 @@ figure { margin: 1rem 0; overflow-x: auto }
 
 def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
     """Yield the page of each result. Blocks while a master runs a script for a diagram."""
-    timelines: dict[str, RunTimeline | None] = {}
+    timelines: dict[tuple[str, tuple[int, ...]], RunTimeline | None] = {}
 
     def timeline(case: Case) -> RunTimeline | None:
-        if case.name not in timelines:
-            timelines[case.name] = reference_timeline(case)
-        return timelines[case.name]
+        key = case.name, case.numbers  # A result of an earlier run keeps the line numbers that the script had then.
+        if key not in timelines:
+            timelines[key] = reference_timeline(case)
+        return timelines[key]
 
     for result in results:
         with concerning(result.title):

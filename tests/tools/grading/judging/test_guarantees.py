@@ -137,6 +137,12 @@ def test_repeated_values() -> None:
     assert violations("put 5 x ERR_KEY, get 5 x, printStore 0", "ERR_KEY ERR_KEY") == []
 
 
+def test_stale_repeated_value_is_not_called_a_leak() -> None:
+    script = "joinClient 7 0, put 5 x a, put 5 x b, breakConnection 0 1, put 6 x a, get 7 x"
+    (violation,) = violations(script, "a")
+    assert violation.startswith("Write Retention: ")
+
+
 def test_no_script_has_too_many_outputs() -> None:
     script = [b"joinServer %d\njoinClient %d %d" % (n, n + 5, n) for n in range(5)]
     script += [b"put %d k v%d\nget %d k" % (5 + n % 5, n, 5 + (n + 1) % 5) for n in range(500)]

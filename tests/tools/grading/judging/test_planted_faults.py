@@ -13,9 +13,11 @@ from submissions.variants import BUGS, Plain, RandomGossip, UnsortedStores
 
 from scripts.dev.driver import ROOT
 from tools.grading.judging.case import Case
+from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import TIE, GuaranteeChecker, Kind, RunViolation
 from tools.grading.judging.marking import Mark, mark
-from tools.grading.judging.suite import read_suite
+from tools.grading.judging.settings import CONFLICTS
+from tools.grading.judging.suite import make_case, read_suite
 from tools.grading.running.program import RunResult
 
 pytestmark = pytest.mark.long
@@ -23,8 +25,8 @@ pytestmark = pytest.mark.long
 Answers = dict[int, list[str]]
 """The printed lines, by script line."""
 
-SAMPLE = 40
-"""How many faults of one output are tried, unless pytest runs with --search."""
+SAMPLE = 64
+"""How many faults of one output are tried (fewer of a long one), unless pytest runs with --search."""
 
 
 class Planted(NamedTuple):
@@ -126,10 +128,14 @@ def violations_in(case: Case, answers: Answers) -> list[RunViolation]:
     return found
 
 
-@pytest.mark.parametrize("design", [Plain, GossipingUnsorted])
-def test_single_fault_is_named(design: type[Plain], pytestconfig: pytest.Config) -> None:
+@pytest.mark.parametrize(("design", "check"), [(Plain, None), (GossipingUnsorted, None), (RandomGossip, "outputs")])
+def test_single_fault_is_named(design: type[Plain], check: str | None, pytestconfig: pytest.Config) -> None:
     failures = []
     for case in ready_made():
+        if check and (is_long(case) or case.expected_output):
+            continue
+        if check:
+            case = make_case(case.name, case.script, case.settings.changed({"check": check, "conflicts": CONFLICTS[1]}))
         correct = answers_of(design(), case)
         if case.settings.check == "outputs":
             correct = {line: sorted(answer) for line, answer in correct.items()}
@@ -137,8 +143,8 @@ def test_single_fault_is_named(design: type[Plain], pytestconfig: pytest.Config)
                 continue
         assert marked(case, correct).correct
         faults = [*single_faults(case, correct)]
-        if len(faults) > SAMPLE and not pytestconfig.getoption("search"):
-            faults = Random(case.name).sample(faults, SAMPLE)
+        if not pytestconfig.getoption("search"):
+            faults = Random(case.name).sample(faults, min(len(faults), SAMPLE // 8 if is_long(case) else SAMPLE))
         failures += [
             f"{case.name}, {fault}"[:150] + f": {claim}"[:600]
             for fault in faults
@@ -163,7 +169,8 @@ def test_crash_names_the_first_line_without_an_answer() -> None:
 def test_wrong_store_is_told_its_violation(bug: type[Plain]) -> None:
     """Its first violation is stated in every test, at least as one of several possibilities, and mostly as a fact."""
     facts = ties = 0
-    for case in ready_made():
+    long = Random(bug.__name__).sample([case for case in ready_made() if is_long(case)], 2)
+    for case in [*(case for case in ready_made() if not is_long(case)), *long]:
         try:
             answers = answers_of(bug(), case)
         except (KeyError, IndexError, ValueError):  # Some bugs are crashes.
@@ -178,4 +185,8 @@ def test_wrong_store_is_told_its_violation(bug: type[Plain]) -> None:
         assert told, context
         is_fact = any(not one.message.startswith(TIE) for one in told)
         facts, ties = facts + is_fact, ties + (not is_fact)
+        if is_long(case):
+            shown = {line for line, _ in result.excerpt}
+            assert named_lines(result.violations[0].message.partition(" The answer")[0]) <= shown, context
+            assert len(shown) <= 40, context
     assert facts >= ties

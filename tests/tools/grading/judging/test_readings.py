@@ -8,7 +8,7 @@ import pytest
 from support.cases import CORRECT, marked
 
 from tools.grading.judging import readings
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.guarantees import TIE, UNKNOWN_DATA_HINT, Kind
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
@@ -118,3 +118,37 @@ def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool)
     for word in words.split():
         (violation,) = marked(CORRECT.replace(b"ERR_KEY", word), check="guarantees").violations
         assert (UNKNOWN_DATA_HINT in violation.message) == has_hint, word
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_equally_good_readings_are_a_tie(check: str) -> None:
+    result = marked(b"x:a\n", script=START + b"put 5 x a\nget 5 x\nprintStore 0", check=check)
+    (sentence,) = [*result.notes, *(why for row in result.differences for why in row.why)]
+    assert sentence.startswith(TIE) and not any("violated" in one.kind.headline for one in result.violations)
+
+
+def test_stale_answers_are_not_shifted_into_place() -> None:
+    script = START + b"\n".join(b"put 5 x v%d\nget 5 x" % number for number in range(5))
+    violations = marked(b"x:ERR_KEY\nx:v0\nx:v1\nx:v2\nx:v3\n", script=script, check="guarantees").violations
+    assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES] * 5
+
+
+@pytest.mark.parametrize("copies", [0, 2, 5])
+def test_many_faults_of_the_format_violate_no_guarantee(copies: int) -> None:
+    """Every other get is answered that many times."""
+    script = START + b"\n".join(b"put 5 x v%d\nget 5 x\nget 5 y" % number for number in range(20))
+    output = b"".join(b"x:v%d\n" % number * copies + b"y:ERR_KEY\n" for number in range(20))
+    result = marked(output, script=script, check="guarantees")
+    assert [(one.kind, one.at_fault) for one in result.violations] == [(Kind.FORMAT, (line,)) for line in (5, 8, 11)]
+    assert "Only the first faults" in result.notes[-1]
+
+
+@pytest.mark.long
+def test_flood_of_answers_costs_little_per_line() -> None:
+    def count_calls(lines: int) -> int:
+        script = START + b"put 5 x a" + b"\nget 5 x\nprintStore 0" * 5
+        with cProfile.Profile() as profile:
+            assert not marked(b"x:a\n" * lines, script=script, check="guarantees").correct
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert count_calls(4000) - count_calls(2000) < 2000 * 100

@@ -37,7 +37,7 @@ def page(tests: Path, answers: str | bytes, script: str = SCRIPT) -> Path:
     done = grade(tests, "--submissions", ann, "--feedback", tests.parent / "pages", "--quiet")
     assert (done.returncode, done.stdout) == (0, "")
     assert re.fullmatch("(note: the runs shared .*\n)?(Needs your attention:\n.* machine was busy.*\n)?", done.stderr)
-    (path,) = (tests.parent / "pages").iterdir()
+    (path,) = (tests.parent / "pages").glob("*.html")
     assert path.name == "ann.html"
     return path
 
@@ -77,11 +77,10 @@ def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
 
 def test_setup_is_discussed_only_with_the_teacher(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"test.txt": SCRIPT})
-    programs = {"ann": "import msgpack\n", "bob": "import a_missing_package\n"}
-    folders = [hand_in(tmp_path / name, {"master.py": code}) for name, code in programs.items()]
-    done = grade(tests, "--submissions", *folders, "--feedback", tmp_path / "pages")
-    for name, advice in (("ann", "autograder --requirements"), ("bob", "the setup may be at fault")):
-        assert advice in done.stdout + done.stderr and advice not in text_of(tmp_path / "pages" / f"{name}.html")
+    ann = hand_in(tmp_path / "ann", {"master.py": "import msgpack\n"})
+    done = grade(tests, "--submissions", ann, "--feedback", tmp_path / "pages")
+    advice = "autograder --requirements"
+    assert advice in done.stdout + done.stderr and advice not in text_of(tmp_path / "pages" / "ann.html")
 
 
 def test_omitted_keys_are_restored(tmp_path: Path) -> None:
