@@ -25,9 +25,10 @@ from tools.grading.hidden_tests import hidden_scripts
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
 from tools.grading.judging.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
-from tools.grading.judging.suite import ASSIGNMENT, read_settings, read_suite
+from tools.grading.judging.suite import ASSIGNMENT, read_suite
 from tools.grading.results.scoring import CaseResult, total_points
-from tools.grading.wrong_stores import Bug, detector
+
+SLIPS = (variants.ClientMustComeFirst, variants.SmallerIdMustComeFirst, variants.ShortMessages)
 
 
 def assignment(folder: Path, *options: str) -> Sequence[Case]:
@@ -42,18 +43,11 @@ def score(variant: type[variants.Plain], cases: Sequence[Case], seed: int = 0) -
 
 
 @pytest.mark.long
-def test_every_bug_loses_points(tmp_path: Path) -> None:
+def test_gross_bugs_and_slips_in_parsing_lose_points(tmp_path: Path) -> None:
+    """The stores of tests/scripts/dev/test_suite_strength.py cover the other bugs. They neither parse nor send."""
     cases = assignment(tmp_path)
-    bugs = (*variants.BUGS, variants.IgnoresRepeatedValues, variants.KeepsVersionOfEqualValue)
-    assert [bug for bug in bugs if score(bug, cases) == 100] == []
+    assert [slip for slip in (*SLIPS, variants.KeysIgnoreCase) if score(slip, cases) == 100] == []
     assert score(variants.SingleDict, cases) < 50
-
-
-@pytest.mark.long
-def test_every_wrong_store_loses_points(tmp_path: Path) -> None:
-    cases = [case for case in assignment(tmp_path) if case.settings.check == "guarantees"]
-    detectors = [*map(detector, cases)]
-    assert [bug for bug in Bug if not any(detects(bug) for detects in detectors)] == []
 
 
 @pytest.mark.long
@@ -69,6 +63,15 @@ def test_suite_keeps_the_rules_of_the_handout(tmp_path: Path) -> None:
     assert {first_problem(case.commands) for case in cases} == {""}
     handout = " ".join((tmp_path / "handout.md").read_text().split())
     assert f"1 to {MAX_KEY_LENGTH} ASCII letters and digits, and values 1 to {MAX_VALUE_LENGTH:,}" in handout
+
+
+@pytest.mark.long
+def test_slow_program_has_time(tmp_path: Path) -> None:
+    """It needs 5 s for a stabilize, 10 ms for any other command, and 2 s to start its processes."""
+    assignment(tmp_path, "--durable", "--hidden", "50", "--seed", "0")
+    for case in read_suite(tmp_path / "private-tests").cases:
+        seconds = 2 + sum(5 if command.name == "stabilize" else 0.01 for command in case.commands.values())
+        assert seconds < case.settings.timeout, case.name
 
 
 @pytest.mark.long
@@ -98,10 +101,9 @@ def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
 def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> None:
     assignment(tmp_path, "--hidden", "10", "--seed", str(seed))
     hidden = [case for case in read_suite(tmp_path / "private-tests").cases if case.settings.is_generated_hidden]
-    slips = (variants.ClientMustComeFirst, variants.SmallerIdMustComeFirst, variants.ShortMessages)
     bugs = (variants.LeakAcrossCut, variants.NoReadYourWrites, variants.NoMonotonicReads, variants.NoMultiHop)
     assert score(variants.SingleDict, hidden) <= 10
-    assert max(score(bug, hidden) for bug in bugs) < min(score(slip, hidden) for slip in slips) < 50
+    assert max(score(bug, hidden) for bug in bugs) < min(score(slip, hidden) for slip in SLIPS) < 50
 
 
 def uses_of_an_outage(script: Iterable[Command]) -> set[tuple[str, str]]:
@@ -126,7 +128,7 @@ def uses_of_an_outage(script: Iterable[Command]) -> set[tuple[str, str]]:
 @pytest.mark.parametrize(("count", "expected"), [(1, 1), (10, 3)])
 def test_hidden_tests_use_every_command_during_and_after_an_outage(count: int, expected: int) -> None:
     wanted = set(product(("put", "get", "stabilize", "printStore"), ("down", "revived")))
-    scripts = hidden_scripts(count, 2, read_settings(ASSIGNMENT / "tests").defaults)
+    scripts = hidden_scripts(count, 2)
     assert sum(uses_of_an_outage(script) >= wanted for script in scripts) >= expected
 
 

@@ -399,6 +399,20 @@ class JoinHealsPartitions(Plain):
         self.links = {(first, second) for first in self.running for second in self.running if first != second}
 
 
+class IgnoresRepeatedValues(Plain):
+    written: frozenset[str] = frozenset()
+
+    def put(self, client: int, key: str, value: str) -> None:
+        if value not in self.written:
+            super().put(client, key, value)
+        self.written |= {value}
+
+
+class KeepsVersionOfEqualValue(Plain):
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        super().merge({key: new for key, new in updates.items() if new[2] != store.get(key, MISSING)[2]}, store)
+
+
 BUGS = {
     NoMultiHop: "Eventual Consistency",
     NoReadYourWrites: "Read Your Writes",
@@ -429,26 +443,10 @@ BUGS = {
     StabilizeEndsSessions: "Read Your Writes",
     ClockFollowsLastAccess: "Eventual Consistency",
     JoinHealsPartitions: "Partition Isolation",
+    IgnoresRepeatedValues: "Write Retention",
+    KeepsVersionOfEqualValue: "Availability",
 }
 """Each buggy variant, with a guarantee that it violates."""
-
-
-class IgnoresRepeatedValues(Plain):
-    """A bug that random scripts can't find, because their values are unique."""
-
-    written: frozenset[str] = frozenset()
-
-    def put(self, client: int, key: str, value: str) -> None:
-        if value not in self.written:
-            super().put(client, key, value)
-        self.written |= {value}
-
-
-class KeepsVersionOfEqualValue(Plain):
-    """Another bug that needs a repeated value."""
-
-    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
-        super().merge({key: new for key, new in updates.items() if new[2] != store.get(key, MISSING)[2]}, store)
 
 
 def main(store: Plain) -> None:

@@ -2,12 +2,11 @@
 
 Theory of operation
 -------------------
-Most random scripts detect little: a program without servers passes two in three. So candidates are run against stores
-with known bugs. Each hidden script must detect a single shared dict, and each other bug should fail a fair share.
-The same share has an outage: it uses the store while a server is down, and after its revival.
+The hidden tests are dense scripts, which find the typical bugs without being chosen for them. Their lengths differ, so
+that a bug that rarely shows fails fewer of them than one that always does.
 
 A test passes or fails as a whole, so a slip that shows in every script, such as a fixed order of arguments, would cost
-more than any of those bugs. Scripts are therefore written in the plainest form, and each incidental freedom of the
+more than any bug. Scripts are therefore written in the plainest form, and each incidental freedom of the
 handout is then used in one of them.
 """
 
@@ -15,35 +14,28 @@ from __future__ import annotations
 
 import math
 import re
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
-from itertools import islice
-from typing import NamedTuple
+from collections.abc import Callable, Mapping
+from random import Random
 
 from base.formats.commands import Command
 from tools.grading.bug_search.portable import Commands
+from tools.grading.dense_scripts import MAX_LINES, dense_script
 from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
-from tools.grading.judging.settings import GENERATED_TAG, CaseSettings, parse_settings
-from tools.grading.judging.suite import FILE, make_case
-from tools.grading.short_scripts import partitioned_scripts
-from tools.grading.wrong_stores import Bug, detector
+from tools.grading.judging.settings import GENERATED_TAG
+from tools.grading.judging.suite import FILE
 
 MAX_HIDDEN_TESTS = 1_000
 
-_SHARE_PER_BUG = 0.3
-"""The share of the scripts that should detect each bug."""
+_MIN_LINES = 100
 
-_MAX_SPARE_CANDIDATES = 300
-
-_OUTAGE_CHOICE = 3
-"""The number of candidates for each script with an outage."""
+_SHARE_WITH_OUTAGE = 0.3
 
 _POINTS = re.compile(rb"^#: points = (.*)$", re.MULTILINE)
 
 
 def private_tests(public: Mapping[str, bytes], count: int, seed: int) -> dict[str, bytes]:
     """Return the files of the *public* suite, by name, and *count* hidden tests, which get half of its points."""
-    scripts = hidden_scripts(count, seed, parse_settings(public[FILE].decode()).defaults)
+    scripts = hidden_scripts(count, seed)
     warning = (
         f"# Don't hand out this folder. Its hidden tests come from --seed {seed}.\n"
         f"# If you change a setting here, change it in the students' tests/{FILE} too.\n"
@@ -64,45 +56,11 @@ def _with_half_the_points(setting: re.Match[bytes]) -> bytes:
     return b"#: points = %g" % (float(setting[1]) / 2)
 
 
-def hidden_scripts(count: int, seed: int, settings: CaseSettings) -> list[Commands]:
-    """Choose *count* scripts by the bugs that they detect under these settings."""
-    quota = math.ceil(_SHARE_PER_BUG * count)
-    pool: list[_Candidate] = []
-    supply: Counter[Bug] = Counter()
-    for candidate in _candidates(partitioned_scripts(seed), settings):
-        pool.append(candidate)
-        supply.update(candidate.bugs)
-        has_choice = len(pool) >= count and all(supply[bug] >= 2 * quota for bug in Bug)
-        if has_choice or len(pool) == count + _MAX_SPARE_CANDIDATES:
-            break
-    outages = [*islice(_candidates(partitioned_scripts(seed, with_outage=True), settings), _OUTAGE_CHOICE * quota)]
-    supply.update(bug for candidate in outages for bug in candidate.bugs)
-    for candidates in (outages, pool):
-        candidates.sort(key=lambda candidate: len(candidate.script))  # so that the shortest wins a tie
-    missing = Counter(dict.fromkeys(Bug, quota))
-    scripts = []
-    for candidates in [outages] * quota + [pool] * (count - quota):
-        best = max(candidates, key=lambda candidate: sum(missing[bug] / supply[bug] for bug in candidate.bugs))
-        candidates.remove(best)
-        missing -= Counter(best.bugs)
-        scripts.append(best.script)
-    return _use_freedoms(scripts)
-
-
-class _Candidate(NamedTuple):
-    script: Commands
-    bugs: tuple[Bug, ...]
-    """Those that it detects."""
-
-
-def _candidates(scripts: Iterator[Commands], settings: CaseSettings) -> Iterator[_Candidate]:
-    """Yield the plain form of those scripts that a single shared dict fails."""
-    for commands in scripts:
-        script = tuple(map(_in_plain_order, commands))
-        case = make_case("hidden", [command.line for command in script], settings)
-        detects = detector(case)
-        if detects(Bug.ONE_DICT):
-            yield _Candidate(script, tuple(filter(detects, Bug)))
+def hidden_scripts(count: int, seed: int) -> list[Commands]:
+    """Return *count* scripts, of which the first have an outage."""
+    rng, outages = Random(seed), math.ceil(_SHARE_WITH_OUTAGE * count)
+    scripts = (dense_script(rng, rng.randint(_MIN_LINES, MAX_LINES), index < outages) for index in range(count))
+    return _use_freedoms([tuple(map(_in_plain_order, script)) for script in scripts])
 
 
 # -- incidental freedoms ------------------------------------------------------------------------------------
@@ -144,4 +102,4 @@ def _with_long_value(command: Command) -> Command:
 
 
 def _with_odd_key(command: Command) -> Command:
-    return command._replace(key={b"x": b"07", b"y": b"7", b"old": b"K" * MAX_KEY_LENGTH}.get(command.key, command.key))
+    return command._replace(key={b"x": b"07", b"y": b"7", b"z": b"K" * MAX_KEY_LENGTH}.get(command.key, command.key))

@@ -1,4 +1,4 @@
-"""The random scripts of `daadkvs test`, and the hidden tests of `daadkvs assignment`.
+"""The random scripts of `daadkvs test`.
 
 This is swarm testing: each script has its own random subset of actions, because a bug that one action exposes is often
 masked by another. A stabilize, for example, repairs the stale server that a session guarantee needs.
@@ -6,21 +6,25 @@ masked by another. A stabilize, for example, repairs the stale server that a ses
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from itertools import combinations, count, pairwise
 from random import Random
 from string import ascii_letters, digits
 
-from base.formats.commands import Command, CommandName
+from base.formats.commands import Command
 from tools.grading.bug_search.portable import Commands, make_portable
-from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS, ScriptRules
+from tools.grading.dense_scripts import dense_scripts
+from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
+from tools.grading.script_builder import MAX_STABILIZES, ScriptBuilder
 
 _MAX_LINES = 50
 """A script starts no further action once it is this long."""
 
-_MAX_STABILIZES = 3
+_MAX_STABILIZES = MAX_STABILIZES - 1
+"""The final check adds one more."""
+
 _MAX_KILLS = 3
-"""These commands are slow in many programs. The final check adds one more stabilize."""
+"""Starting a server is slow in many programs."""
 
 _KEY_SETS = (
     *[(b"x",)] * 4,
@@ -32,30 +36,19 @@ _KEY_SETS = (
 
 
 def short_scripts(seed: int | str) -> Iterator[Commands]:
-    """Yield an endless sequence of scripts that the handout allows, with a unique value in every put."""
+    """Yield an endless sequence of scripts that the handout allows. Two short ones are followed by a dense one."""
     rng = Random(seed)
-    while True:
-        yield make_portable(_ScriptWriter(rng).write())
+    for dense in dense_scripts(seed):
+        for _ in range(2):
+            yield make_portable(_ScriptWriter(rng).write())
+        yield dense
 
 
-def partitioned_scripts(seed: int | str, with_outage: bool = False) -> Iterator[Commands]:
-    """Yield scripts like `short_scripts`, but always with a split network, and with plain ids, keys and values.
-
-    *with_outage*, each uses put, get, stabilize and printStore while a server is down, and again after its revival.
-    """
-    rng = Random(seed)
-    while True:
-        yield make_portable(_PartitionWriter(rng, with_outage).write())
-
-
-class _ScriptWriter:
-    """Writes one script. An action that is impossible at the moment adds nothing."""
+class _ScriptWriter(ScriptBuilder):
+    """Writes one short script."""
 
     def __init__(self, rng: Random) -> None:
-        self._rng = rng
-        self._rules = ScriptRules()
-        self._network = self._rules.network
-        self._script: list[Command] = []
+        super().__init__(rng, repeat_share=rng.choice((0, 0, 0.2, 0.5)))
         self._servers = rng.sample(SERVER_IDS, rng.choice((2, 2, 2, 3, 3, 4, 5, 5)))
         self._clients = rng.sample(CLIENT_IDS, rng.choice((1, 2, 2, 2, 3, 3, 5)))
         self._keys = list(rng.choice(_KEY_SETS))
@@ -104,21 +97,6 @@ class _ScriptWriter:
         weights |= {action: weight for action, share, weight in optional if self._rng.random() < share}
         return {action: weight * self._rng.uniform(0.5, 1.5) for action, weight in weights.items()}
 
-    def _add(self, name: CommandName, *ids: int, key: bytes = b"", value: bytes = b"") -> None:
-        """Append a command if the handout allows it here."""
-        if name in ("createConnection", "breakConnection") and self._rng.random() < 0.5:
-            ids = ids[::-1]
-        command = Command(name, ids, key, value)
-        if not self._rules.problem(command):
-            self._rules.apply(command)
-            self._script.append(command)
-
-    def _count(self, name: CommandName) -> int:
-        return sum(command.name == name for command in self._script)
-
-    def _any(self, nodes: Iterable[int]) -> int:
-        return self._rng.choice(sorted(nodes))
-
     # -- clients -------------------------------------------------------------------------------------------
 
     def _client(self) -> int:
@@ -130,18 +108,6 @@ class _ScriptWriter:
 
     def _other_client(self, client: int) -> int:
         return self._any(set(self._clients) - {client} or set(CLIENT_IDS) - {client})
-
-    def _connect(self, client: int, server: int) -> None:
-        self._add("createConnection" if client in self._network.clients else "joinClient", client, server)
-
-    def _move(self, client: int, server: int) -> None:
-        for other in sorted(self._network.servers_of(client) - {server}):
-            self._add("breakConnection", client, other)
-        self._connect(client, server)
-
-    def _other_server(self, client: int) -> int:
-        """Choose a server that the client is not connected to, if there is one."""
-        return self._any(self._network.running - self._network.servers_of(client) or self._network.running)
 
     def _move_elsewhere(self, client: int) -> None:
         """Move a client to another server, sometimes after a stabilize that can't reach that server."""
@@ -241,7 +207,8 @@ class _ScriptWriter:
             length = self._rng.choice((300, 1_500, MAX_VALUE_LENGTH))
             value += b"x" + "".join(self._rng.choices(ascii_letters + digits, k=length - len(value) - 1)).encode()
         client = self._client() if client is None else client
-        self._add("put", client, key=key or self._rng.choice(self._keys), value=value)
+        key = key or self._rng.choice(self._keys)
+        self._add("put", client, key=key, value=self._maybe_repeat(key, value))
 
     def _take_over_key(self) -> None:
         """Replicate one client's writes, and have another client overwrite them without reading them first."""
@@ -295,10 +262,6 @@ class _ScriptWriter:
     def _restore_link(self) -> None:
         self._add("createConnection", *self._rng.sample(self._servers, 2))
 
-    def _isolate(self, server: int) -> None:
-        for other in sorted(self._network.running - {server}):
-            self._add("breakConnection", server, other)
-
     def _split(self) -> None:
         side = self._rng.sample(self._servers, self._rng.randint(1, len(self._servers) // 2))
         for first, second in combinations(self._servers, 2):
@@ -349,70 +312,3 @@ class _ScriptWriter:
         self._put(client, key)
         if self._rng.random() < 0.5 and self._count("stabilize") < _MAX_STABILIZES:
             self._check_convergence()
-
-
-class _PartitionWriter(_ScriptWriter):
-    """Writes a script in which clients write and move while the network is split. A chain of links then heals it."""
-
-    def __init__(self, rng: Random, with_outage: bool) -> None:
-        super().__init__(rng)
-        self._has_outage = with_outage
-        self._servers = [*SERVER_IDS[: rng.choice((3, 4, 5) if with_outage else (2, 3, 3, 4, 4, 5))]]
-        self._clients = [*CLIENT_IDS[: rng.choice((2, 2, 3))]]
-        self._keys = [b"x", b"y"][: rng.choice((1, 1, 2))]
-        self._value_form = b"v%d"
-        self._has_long_values = False
-
-    def write(self) -> list[Command]:
-        rng = self._rng
-        for server in self._servers:
-            self._add("joinServer", server)
-        for client in self._clients:
-            self._connect(client, self._any(self._servers))
-        if rng.random() < 0.5:
-            self._put()
-            self._stabilize()
-        if not self._has_outage:
-            rng.choice((self._swap_writers, self._read_everywhere, self._get, self._get))()
-        else:
-            self._begin_outage()
-        for _ in range(rng.randint(1, 3)):
-            self._split()
-        actions: list[Callable[[], object]]
-        actions = [self._put, self._get, self._move_client, self._read_and_move, self._write_and_move]
-        kills = () if self._has_outage else (self._restart, self._kill)
-        actions += rng.sample((*kills, self._connect_client, self._stabilize), 2)
-        for action in rng.choices(actions, (4, 1, 3, 2, 1, 1, 1), k=rng.randint(3, 8)):
-            if len(self._script) < _MAX_LINES:
-                action()
-        if self._has_outage:
-            self._end_outage()
-        if rng.random() < 0.7:
-            self._heal_as_chain()
-        self._check_convergence()
-        return self._script
-
-    def _begin_outage(self) -> None:
-        """Kill a client's first server while it is linked to all others, and use that client and those servers."""
-        client, key = self._client(), self._rng.choice(self._keys)
-        server = self._any(self._network.servers_of(client))
-        self._connect(client, self._other_server(client))
-        self._add("killServer", server)
-        self._put(client, key)
-        self._add("get", client, key=key)
-        self._add("stabilize")
-        self._print_store()
-
-    def _end_outage(self) -> None:
-        """Revive the server, and read and write through it. The final check stabilizes it and prints its store."""
-        (server,) = set(self._servers) - self._network.running
-        client, key = self._any(self._clients), self._rng.choice(self._keys)
-        self._add("joinServer", server)
-        self._move(client, server)
-        self._add("get", client, key=key)
-        self._put(client, key)
-
-    def _heal_as_chain(self) -> None:
-        chain = self._rng.sample(sorted(self._network.running), len(self._network.running))
-        for pair in combinations(chain, 2):
-            self._add("createConnection" if pair in pairwise(chain) else "breakConnection", *pair)

@@ -14,7 +14,6 @@ from tools.grading.bug_search.shrinker import shrink
 from tools.grading.judging.marking import check_guarantees
 from tools.grading.judging.script_rules import first_problem
 from tools.grading.short_scripts import short_scripts
-from tools.grading.wrong_stores import Bug, detector
 
 
 def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
@@ -38,20 +37,6 @@ def shrunk(bug: type[Plain]) -> Commands:
 @pytest.mark.parametrize("bug", BUGS)
 def test_bug_is_found_and_shrunk(bug: type[Plain]) -> None:
     assert len(shrunk(bug)) <= 15
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("bug", BUGS)
-def test_bug_is_found_with_other_seeds(bug: type[Plain]) -> None:
-    assert [seed for seed in range(1, 4) if not any(map(failure_check(bug), islice(short_scripts(seed), 300)))] == []
-
-
-@pytest.mark.long
-def test_every_wrong_store_fails_often() -> None:
-    cases = [guarantee_case(script) for script in islice(short_scripts(0), 500)]
-    detectors = [*map(detector, cases)]
-    shares = {bug: sum(detects(bug) for detects in detectors) / len(cases) for bug in Bug}
-    assert min(shares.values()) >= 0.01 and shares[Bug.SESSION_IGNORES_TIE_BREAK] >= 0.1, shares
 
 
 def test_only_what_matters_stays_unusual() -> None:

@@ -1,0 +1,62 @@
+"""The steps that all generators of random scripts share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from random import Random
+
+from base.formats.commands import Command, CommandName
+from tools.grading.judging.script_rules import ScriptRules
+
+MAX_STABILIZES = 3
+"""Per script. Each may take 5 s, and a test has 20 s."""
+
+
+class ScriptBuilder:
+    """Builds one script that the handout allows. A step that is impossible at the moment adds nothing."""
+
+    def __init__(self, rng: Random, repeat_share: float) -> None:
+        """*repeat_share* is the chance that a put repeats a recent value of its key."""
+        self._rng = rng
+        self._repeat_share = repeat_share
+        self._rules = ScriptRules()
+        self._network = self._rules.network
+        self._script: list[Command] = []
+
+    def _add(self, name: CommandName, *ids: int, key: bytes = b"", value: bytes = b"") -> None:
+        """Append a command if the handout allows it here."""
+        if name in ("createConnection", "breakConnection") and self._rng.random() < 0.5:
+            ids = ids[::-1]
+        command = Command(name, ids, key, value)
+        if not self._rules.problem(command):
+            self._rules.apply(command)
+            self._script.append(command)
+
+    def _maybe_repeat(self, key: bytes, new: bytes) -> bytes:
+        """Return the new value, or sometimes one of the last three that were written to the key."""
+        if self._rng.random() >= self._repeat_share:
+            return new
+        earlier = [command.value for command in self._script if command.value and command.key == key]
+        return self._rng.choice(earlier[-3:] or [new])
+
+    def _count(self, name: CommandName) -> int:
+        return sum(command.name == name for command in self._script)
+
+    def _any(self, nodes: Iterable[int]) -> int:
+        return self._rng.choice(sorted(nodes))
+
+    def _connect(self, client: int, server: int) -> None:
+        self._add("createConnection" if client in self._network.clients else "joinClient", client, server)
+
+    def _move(self, client: int, server: int) -> None:
+        for other in sorted(self._network.servers_of(client) - {server}):
+            self._add("breakConnection", client, other)
+        self._connect(client, server)
+
+    def _other_server(self, client: int) -> int:
+        """Choose a server that the client is not connected to, if there is one."""
+        return self._any(self._network.running - self._network.servers_of(client) or self._network.running)
+
+    def _isolate(self, server: int) -> None:
+        for other in sorted(self._network.running - {server}):
+            self._add("breakConnection", server, other)
