@@ -89,11 +89,6 @@ class BugSearch:
         self._seconds = 0.0
         self._shrinks: Counter[Kind] = Counter()
 
-    @property
-    def failed_tests(self) -> list[str]:
-        """The names of the failed tests."""
-        return [trial.case.name for trial in self.failures]
-
     def smoke_test(self) -> bool:
         """Run a trivial script, and return whether the program works well enough to search. Raises CannotRunError."""
         (trial,) = self._search([self._smoke_case()], "starting")
