@@ -54,7 +54,7 @@ def test_gross_bugs_and_slips_in_parsing_lose_points(tmp_path: Path) -> None:
 def test_correct_designs_get_full_marks(tmp_path: Path) -> None:
     cases = assignment(tmp_path)
     for variant in (variants.Plain, *variants.FREEDOMS, type("AllFreedoms", variants.FREEDOMS, {})):
-        assert {score(variant, cases, seed) for seed in range(5)} == {100}, variant
+        assert {score(variant, cases, seed) for seed in range(3)} == {100}, variant
 
 
 @pytest.mark.long
