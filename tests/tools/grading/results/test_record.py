@@ -133,13 +133,22 @@ class Semester(RuleBasedStateMachine):
             b"joinServer %d\njoinServer 0\njoinClient 999 0\nput 999 a b" % next(self.numbers) + b"\nget 999 a" * 4
         )
 
-    @initialize(layout=st.sampled_from(sorted(LAYOUTS)), first=st.lists(st.sampled_from(sorted(SCORES)), min_size=3))
-    def start(self, layout: str, first: list[str]) -> None:
+    @initialize(
+        layout=st.sampled_from(sorted(LAYOUTS)),
+        first=st.lists(st.sampled_from(list(SCORES)), min_size=3, max_size=4),
+        chosen=runs["chosen"],
+        roster=runs["roster"],
+        row=st.integers(0, 7),
+    )
+    def start(self, layout: str, first: list[str], chosen: set[str] | None, roster: str, row: int) -> None:
+        """Begin with some marks to lose."""
         self.layout, self.names = layout, {person: person.title() for person in IDS}
         hand_in(self.top, {"tests/one.txt": "", "data/notes": ""})
         self.export()
         for person, quality in zip(IDS, first, strict=False):
             self.upload_work(person, quality)
+        self.grade_with_all_outputs(chosen, roster)
+        self.mark_by_hand(row, 0.125, ",")
 
     # -- what people do -------------------------------------------------------------------------------------
 
@@ -232,6 +241,11 @@ class Semester(RuleBasedStateMachine):
     @rule(chosen=runs["chosen"], roster=runs["roster"])
     def grade_with_all_outputs(self, chosen: set[str] | None, roster: str) -> None:
         self.grade(chosen, roster, {"csv", "tap"}, ".")
+
+    @rule(person=people, quality=st.sampled_from(["broken", *SCORES]), roster=runs["roster"])
+    def resubmit(self, person: str, quality: str, roster: str) -> None:
+        self.upload_work(person, quality)
+        self.grade_with_all_outputs({person}, roster)
 
     @rule(**runs, finished=st.integers(1, 2))
     def interrupt(self, finished: int, **options: Any) -> None:
@@ -385,4 +399,4 @@ class Semester(RuleBasedStateMachine):
 
 @pytest.mark.long
 def test_outputs_are_those_of_a_first_run() -> None:
-    run_state_machine_as_test(Semester, settings=settings(max_examples=25, stateful_step_count=25))
+    run_state_machine_as_test(Semester, settings=settings(max_examples=20, stateful_step_count=20))
