@@ -208,7 +208,9 @@ class PlayWalk:
             typed = [line.replace(NOTE, "# ") for line in after.done[kept:]]
             assert typed == expected, "the page did not do what was typed"
         for end in () if expected else range(kept, len(after.done)):
-            assert topology(after.done[: end + 1]) != topology(after.done[:end]), "a command is out of date"
+            (name, *ids), cluster = after.done[end].split(), topology(after.done[:end])
+            is_useful = frozenset(ids) in cluster[1] if name == "gossip" else topology(after.done[: end + 1]) != cluster
+            assert is_useful, "a command is out of date"
         return after.done[kept:]
 
     def check_detour(self, caption: list[str] | None, step: list[str], lines: list[str]) -> None:

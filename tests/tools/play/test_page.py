@@ -80,19 +80,19 @@ def test_open_edit_and_click_links(page: Any, tmp_path: Path) -> None:
     (tmp_path / "my script.txt").write_text("joinServer 7\n")
     page.click("#open")
     page.set_input_files("dialog input", tmp_path / "my script.txt")
-    shown(page, 2)
+    shown(page, 1)
     assert page.title().startswith("my script.txt")
     page.click("#edit")
     page.fill("textarea", page.input_value("textarea") + "joinServer 8\n")
     page.click("dialog button:text('Run')")
-    shown(page, 3)
-    for line in (4, 5):
+    shown(page, 2)
+    for line in (3, 4):
         (left, y), (right, _) = centre(page, 7), centre(page, 8)
         page.mouse.click((left + right) / 2, y)
         shown(page, line)
     page.click("#add-client")
     page.click("#add-server")
-    shown(page, 7)
+    shown(page, 6)
     commands = ["breakConnection 7 8", "createConnection 7 8", "joinClient 10 7", "joinServer 0"]
     assert texts(page, "#lines code")[2:] == commands
 

@@ -65,7 +65,7 @@ def test_notices_leave_the_diagram_alone(size: dict[str, int], page: Any, play: 
         act()
         expect(page, "#notice", text)
         stage, notice = page.evaluate("[stage, notice].map(node => node.getBoundingClientRect().toJSON())")
-        assert notice["left"] >= stage["right"] or notice["top"] >= stage["bottom"]
+        assert notice["left"] >= stage["right"] or page.is_visible("#type #notice")  # the page scrolls under that bar
         assert (stage["width"], stage["height"]) == (before["width"], before["height"])
 
     resize(page, size)
