@@ -19,7 +19,7 @@ from vector_clock import VectorClock
 class Inspector:
     """Queries the servers and clients of one run."""
 
-    def __init__(self, members: Membership, supervisor: Supervisor, gossiped_until: Callable[[], int] = int) -> None:
+    def __init__(self, members: Membership, supervisor: Supervisor, gossiped_until: Callable[[], int]) -> None:
         self._members = members
         self._supervisor = supervisor
         self.overview = members.overview

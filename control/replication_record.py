@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import NamedTuple
 
 from control.whereabouts import DataLoss, HeldWrite
@@ -88,9 +89,10 @@ class ReplicationRecord:
         self._put_order.append(write.timestamp)
         if len(self._put_order) > MAX_PUTS:
             self._puts.pop(self._put_order.popleft(), None)
-        self._key(key).last_put = write.timestamp
+        state = self._key(key)
+        state.last_put = write.timestamp
         if servers:
-            self.held(key, servers[0], write)
+            state.winners[servers[0]] = write
         if len(servers) != 1:
             self._doubtful_until = write.timestamp
 
@@ -175,8 +177,8 @@ class ReplicationRecord:
 
 def _apply(transfer: Transfer, winners: dict[int, HeldWrite]) -> None:
     for sources, targets in transfer.routes:
-        if held := [winners[source] for source in sources if source in winners]:
-            latest = max(held, key=lambda write: write.timestamp)._replace(or_later=True)
-            for target in targets:
-                if target not in winners or winners[target].timestamp < latest.timestamp:
-                    winners[target] = latest
+        held = [winners[source] for source in sources if source in winners]
+        if (latest := max(held, key=attrgetter("timestamp"), default=None)) is None:
+            continue
+        if behind := [one for one in targets if one not in winners or winners[one].timestamp < latest.timestamp]:
+            winners |= dict.fromkeys(behind, latest._replace(or_later=True))

@@ -11,6 +11,15 @@ MUTANTS = [
         fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
+        "a later write is taken for the required one",
+        "control/whereabouts.py",
+        """        elif write.timestamp == required:
+            what = "the write\"""",
+        """        elif write.timestamp >= required:
+            what = "the write\"""",
+        fails("test_why.py::test_batches", "false sentence"),
+    ),
+    Mutant(
         "a new pid is not marked as a change",
         "control/console/output/status.py",
         "summary[server] = overview.servers[server], overview.links[server], *facts",

@@ -95,7 +95,10 @@ class _Explainer:
         if get.seen is not None and get.seen_by is not None:
             write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
             dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
-        asked = [(self._id(one.server), None if one.held is None else self._held_write(one.held)) for one in get.asked]
+        # A server may have answered well, and failed before the client had the answer.
+        heard = [one for one in get.asked if one.verdict == "ERR_DEP"]
+        heard += get.asked[-1:] if get.outcome != "ERR_DEP" and get.asked[-1:] != heard[-1:] else []
+        asked = [(self._id(one.server), None if one.held is None else self._held_write(one.held)) for one in heard]
         facts = GetFacts(self._id(get.client), get.key, dependency, asked, self._gossiped_from(get), self._cite(get))
         facts.is_err_dep = get.outcome == "ERR_DEP"
         if facts.is_err_dep and dependency and asked:
@@ -146,8 +149,11 @@ class _Explainer:
         return HeldWrite(write.value, write.timestamp, self._id(put.client), put.where)
 
     def _whereabouts(self, get: TimelineOperation, required: int) -> Whereabouts:
-        """Find the servers with a write as recent as *required* when the last server answered the get."""
-        event = get.asked[-1].event
+        """Find the servers with a write as recent as *required* when the first server answered the get.
+
+        Gossip may reach that server before the last one answers.
+        """
+        event = get.asked[0].event
         position = self._timeline.events[event].position
         holders, losses = self._replay(get.key, required, position)
         found_dead = self._found_dead(event)
