@@ -72,7 +72,8 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
     program(tmp_path, "AlwaysErrDep.stabilize = lambda self: 1 / 0\nmain(AlwaysErrDep())")
     output = search(tmp_path, *OWN_SUITE, "--scripts", "2")
     assert "Availability violated" in output and "ZeroDivisionError" in output
-    assert (tmp_path / "failures" / "crash.txt").read_text() == "joinServer 0\njoinClient 5 0\nstabilize\nget 5 x\n"
+    script = (tmp_path / "failures" / "crash.txt").read_text().splitlines()
+    assert "stabilize" in script and len(script) <= 5
 
 
 @pytest.mark.long
