@@ -151,7 +151,7 @@ def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     yield from _differences(shown)
     if mark.excerpt:
         yield "<h3>The lines that bear on it</h3>"
-        yield f"<p>These are {len(mark.excerpt)} of the script's {len(case.script):,} lines, with your answers."
+        yield f"<p>These are {len(mark.excerpt)} of the script's {len(case.script):,} commands, with your answers."
         yield "A long script has no diagram.</p>"
         yield f"<pre>{_lines(_excerpt(case, mark, at_fault))}</pre>"
     if notes or others:
