@@ -17,7 +17,7 @@ MUTANTS = [
             what = "the write\"""",
         """        elif write.timestamp >= required:
             what = "the write\"""",
-        fails("test_why.py::test_batches", "false sentence"),
+        fails("test_why.py::test_batches", "assert put == winner"),
     ),
     Mutant(
         "a new pid is not marked as a change",
