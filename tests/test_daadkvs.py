@@ -159,7 +159,7 @@ def test_paths_as_bytes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.chdir(tmp_path)
     with Run(data_dir=b"data") as run:
         populate(run).report(b"report.html")
-    assert {path.name for path in tmp_path.iterdir()} == {"data", "report.html"}
+    assert {path.name for path in tmp_path.glob("[!.]*")} == {"data", "report.html"}
 
 
 @pytest.mark.long
@@ -181,7 +181,7 @@ def test_paths_expand_tilde(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.chdir(tmp_path)
     with Run("--history=~/history", "--trace=~/trace", data_dir=Path("~/data")) as run:
         populate(run).report("~/report.html")
-    assert {path.name for path in tmp_path.iterdir()} == {"data", "history", "report.html", "trace"}
+    assert {path.name for path in tmp_path.glob("[!.]*")} == {"data", "history", "report.html", "trace"}
 
 
 @pytest.mark.long
