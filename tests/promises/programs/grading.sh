@@ -35,7 +35,7 @@ grade() {
     echo "-- grade $*" | sed "s|$DAADKVS/||"
     python3 "$DAADKVS/scripts/grade.py" "$@" > graded 2>&1
     echo "status $?"
-    sed 's/^\( *why \).*/\1…/; /^ \{24\}/d; /It printed/d; /^Needs your attention:/d; /machine was busy/d' graded # sentences for people
+    sed 's/^\( *why \).*/\1…/; /^ \{24\}/d; /[Ii]t printed/d; /^Needs your attention:/d; /machine was busy/d' graded # sentences for people
 }
 grade lessons --init
 python3 -c 'import tomllib; print(*tomllib.load(open("lessons/tests.toml", "rb")))'
