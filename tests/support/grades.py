@@ -21,6 +21,10 @@ import pytest
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support import forking
+from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.submissions import Submission
+from tools.grading.results.latest import named
+from tools.grading.results.works import Work
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 CORRECT = 'print("a:b")\n'
@@ -72,6 +76,11 @@ def hand_in(folder: Path, files: Files, executable: bool = True) -> Path:
         path.write_bytes(os.fsencode(content))
         path.chmod(0o755 if executable else 0o644)
     return folder
+
+
+def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
+    """Find the submissions at these paths, with the names that a first run gives them."""
+    return named([Work(source) for source, _ in find_sources(paths, scratch)])
 
 
 def special_files(folder: Path) -> list[Path]:

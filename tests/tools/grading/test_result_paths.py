@@ -61,11 +61,11 @@ def test_two_results_in_one_file(tmp_path: Path, option: str, path: str) -> None
     assert found == (2, "", f"error: {tmp_path}/Ann.html: two outputs would be written to this file\n")
 
 
-def test_earlier_results_and_the_export_may_be_replaced(tmp_path: Path) -> None:
-    hand_in(tmp_path, {**FILES, "ann/marks.json": "{}", "tests/marks.tap": "old"})
+def test_empty_files_and_the_export_may_be_replaced(tmp_path: Path) -> None:
+    hand_in(tmp_path, {**FILES, "ann/marks.json": "", "tests/marks.tap": ""})
     options = ["--json", tmp_path / "ann/marks.json", "--tap", tmp_path / "tests/marks.tap"]
     options += ["--feedback", tmp_path / "new", "--csv", tmp_path / "new/marks.csv"]
     options += ["--junit", "-", "--summary", "-"]
     assert grade_class(tmp_path, *options, "--gradebook", tmp_path / "class.csv")[0] == 0
     assert (tmp_path / "class.csv").read_text() == EXPORT.replace("101,", "101,5.00")
-    assert {path.name for path in (tmp_path / "new").iterdir()} == {"Ann.html", "marks.csv"}
+    assert {path.name for path in (tmp_path / "new").glob("[!.]*")} == {"Ann.html", "marks.csv"}

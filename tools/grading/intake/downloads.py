@@ -47,15 +47,11 @@ class Source(NamedTuple):
     aliases: tuple[str, ...] = ()
 
 
-def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
-    """Return one named submission per student, in the order of the paths. Downloads are unpacked below *scratch*."""
-    found = find_sources(paths, scratch)
-    names = names_of([source for source, _ in found])
-    return [replace(submission, name=name) for name, (_, submission) in zip(names, found, strict=True)]
-
-
 def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] = ()) -> list[tuple[Source, Submission]]:
-    """Like `find_submissions`, but leave the naming to `names_of`. *known* is the rest of the class."""
+    """Return one submission per student, in the order of the paths. Downloads are unpacked below *scratch*.
+
+    *known* is the rest of the class. The final names depend on it too, and come from `names_of`.
+    """
     paths = [*{os.path.abspath(path): path for path in paths}.values()]
     errors: dict[Path, tuple[str, Fault]] = {}
     listed_in: dict[Path, Path] = {}  # the path that has each upload or other entry

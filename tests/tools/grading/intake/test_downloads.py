@@ -6,9 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from support.grades import CORRECT, SCRIPT, grade, hand_in, tarred, zipped
-
-from tools.grading.intake.downloads import find_submissions
+from support.grades import CORRECT, SCRIPT, find_submissions, grade, hand_in, tarred, zipped
 
 
 @pytest.fixture

@@ -9,9 +9,8 @@ from pathlib import Path
 
 import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, zipped
+from support.grades import CORRECT, SCRIPT, SHELL, find_submissions, grade, hand_in, zipped
 
-from tools.grading.intake.downloads import find_submissions
 from tools.grading.intake.owners import match_students
 from tools.grading.intake.roster import Roster, RosterError, read_roster
 from tools.grading.intake.submissions import Submission

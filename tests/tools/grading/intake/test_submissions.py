@@ -86,9 +86,9 @@ def test_missing_tool_is_one_error(tests: Path, tmp_path: Path, setting: str) ->
 @pytest.mark.parametrize("check", ["outputs", "guarantees"])
 def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\ncheck = '{check}'\n"})
-    folder = hand_in(tmp_path / "in", {"ann.py": "import coursework", "bob.py": "1 / 0"})
+    folder = hand_in(tmp_path / "in", {"ann.py": "import coursework", "bob.py": "print('a:c')"})
     done = grade(tests, "--submissions", *folder.iterdir(), "--quiet")
-    (line,) = [line for line in done.stderr.splitlines() if "the setup may be at fault" in line]
+    (line,) = [line for line in done.stderr.splitlines() if "it answered no get" in line]
     assert line.startswith("  ann: ") and "coursework" in line and "Needs your attention:\n" in done.stderr
 
 

@@ -27,7 +27,7 @@ TERMINATING = [name for name in MARKS if name not in HANGING]
 def expected_marks(name: str) -> dict[str, tuple[float, bool]]:
     """Return, for each script, the expected share of its points and whether it passes."""
     marks = {}
-    for script in SCRIPTS:
+    for script in () if "no_mark" in MARKS[name] else SCRIPTS:
         mark = MARKS[name].get(script, MARKS[name].get("others", "passed")).partition(":")[0]
         share = {"passed": 1, "all": 1, "none": 0}.get(mark)
         marks[script] = round(float(Fraction(mark) if share is None else share), 4), mark == "passed"

@@ -60,8 +60,11 @@ def test_buffered_answers_of_hanging_program(tests: Path, tmp_path: Path) -> Non
     }
     folder = hand_in(tmp_path / "in", programs)
     results = marks(tests, "--submissions", *folder.iterdir(), "--timeout", "1", "--jobs", "3")
-    hinted = {name: (result["score"], "flush" in str(result["tests"][0]["notes"])) for name, result in results.items()}
-    assert hinted == {"text": (1, False), "binary": (1, False), "other": (0, True)}
+    hinted = {
+        name: (result["score"], "flush" in str([result["problem"], result["tests"]]))
+        for name, result in results.items()
+    }
+    assert hinted == {"text": (1, False), "binary": (1, False), "other": (None, True)}
 
 
 @pytest.mark.long

@@ -165,7 +165,7 @@ def test_students_cannot_name_paths(tests: Path, tmp_path: Path) -> None:
     results = marks(tests, "--submissions", *(tmp_path / "in").iterdir())
     assert not any(result["score"] for result in results.values()) and len(results) == 4
     assert "outside the submission" in results["eve"]["problem"]
-    assert not results["bob"]["tests"][0]["right_lines"]
+    assert "it answered no get" in results["bob"]["problem"]
 
 
 @pytest.mark.long
