@@ -19,8 +19,11 @@ from tools.grading.judging.suite import ASSIGNMENT, read_suite
 from tools.grading.running.program import RunResult
 from tools.grading.short_scripts import short_scripts
 
-TRAINING = ("flooding", "key_vectors", "node_vectors", "outboxes", "siblings", "write_log")
-HELD_OUT = ("commit_graph", "counters", "hybrid_clocks")
+TRAINING = (
+    *("commit_graph", "counters", "flooding", "hybrid_clocks", "key_vectors"),
+    *("node_vectors", "outboxes", "siblings", "write_log"),
+)
+HELD_OUT = ("dotted_vectors", "routing", "snapshots")
 """Never choose a test, or tune a generator, by what it catches among these designs."""
 
 _DISCOUNT = 0.2
