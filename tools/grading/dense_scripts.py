@@ -161,8 +161,7 @@ class _DenseWriter(ScriptBuilder):
     def _stabilize_during_outage(self) -> None:
         """Kill a server that is linked to all others, and perhaps another. Go on using its clients, and revive one."""
         server, *others = self._shuffled_servers()
-        for other in others:
-            self._add("createConnection", server, other)
+        self._link([(server, other) for other in others] + [*pairwise(others)][: self._rng.choice((0, 0, 1, 3))])
         for index, client in enumerate(self._writers):
             self._move(client, server)
             self._connect(client, others[index % 2])
@@ -262,9 +261,10 @@ class _DenseWriter(ScriptBuilder):
             clients[0] = self._reader
             self._move(self._reader, servers[0])
             self._get(self._reader, keys)
-        for client, server in zip(clients, reversed(servers), strict=True):
-            self._move(client, server)
-            self._get(client, keys)
+        for route in (servers[::-1], servers)[: rng.choice((1, 2))]:
+            for client, server in zip(clients, route, strict=True):
+                self._move(client, server)
+                self._get(client, keys)
 
     def _overwrite_blindly(self, server: int, witness: int, keys: Sequence[bytes]) -> None:
         """Have a client whose clock lags overwrite some keys. Another client reads them before and after."""
@@ -317,14 +317,18 @@ class _DenseWriter(ScriptBuilder):
             self._get(client, keys)
 
     def _write_twice(self) -> None:
-        """Write the same value on two servers."""
+        """Write the same value on two servers, perhaps with another in between, and read on the first."""
         keys, (first, second, *_) = self._some_keys(), self._shuffled_servers()
         self._move(client := self._any(self._writers), first)
         values = [self._put(client, key) for key in keys]
+        for key in keys * self._rng.choice((0, 1)):
+            self._put(client, key, self._new_value())
         self._move(client := self._rng.choice((client, self._any(self._writers))), second)
         for key, value in zip(keys, values, strict=True):
             self._put(client, key, value)
         self._add("printStore", second)
+        self._move(client, first)
+        self._get(client, keys)
 
     def _write_back(self) -> None:
         """Write a value, another one elsewhere, and the first again. The reader sees the second value last.
