@@ -33,7 +33,9 @@ def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     *replayed, get = play.do("get 10 k", after=len(kept))
     assert replayed == kept
     assert get["answer"] == "blue"
-    assert get["changes"] == [{"seen": {"10": {"k": {"version": len(kept), "clock": {"0.0": 1, "0.2": 1}}}}}]
+    (change,) = get["changes"]
+    assert change.keys() == {"seen", "why"}
+    assert change["seen"] == {"10": {"k": {"version": len(kept), "clock": {"0.0": 1, "0.2": 1}}}}
     update = play.post("news", seen=0)
     assert (update["generation"], update["replayed"]) == (2, len(kept))
 
