@@ -6,7 +6,6 @@ import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from functools import cache
-from itertools import islice
 from operator import attrgetter
 
 from checking.outcomes.plan import Interval, Plan, Stabilize
@@ -35,7 +34,7 @@ class Network:
 
     def is_linked(self, one: int, other: int, first: int, last: int) -> bool:
         """Return whether a link is up all the time from *first* to *last*."""
-        return any(interval.covers(first, last) for interval in islice(self.intervals(one, other, last, math.inf), 1))
+        return any(self.intervals(one, other, last, first))
 
     def count_neighbours(self, server: int, start: int, end: float) -> int:
         """Count the servers that are linked to *server* at some time from *start* until just before *end*."""

@@ -59,7 +59,7 @@ MUTANTS = [
         "dependency = seen[-1].version if seen else 0",
         "dependency = key.newest",
         fails(
-            "checking/history/test_checker.py::test_agrees_on_longer_histories[False]",
+            "checking/history/test_checker.py::test_agrees_on_longer_histories[True]",
             'assert set(found) <= {("valid", True), ("invalid", False)}',
         ),
     ),
@@ -178,14 +178,28 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: a shortcut uses a broken link",
-        "checking/outcomes/plan.py",
-        "return self.start < first and last < self.end",
-        "return self.start < first",
+        "checking/outcomes/network.py",
+        "any(self.intervals(one, other, last, first))",
+        "any(self.intervals(one, other, 0, first))",
         fails(
             "checking/outcomes/test_analysis.py::test_matches_brute_force",
             "assert found.stdouts == expected",
             "--seeds=24",
         ),
+    ),
+    Mutant(
+        "outcomes: a gossip command that brings nothing is no deadline",
+        "checking/outcomes/knowledge.py",
+        "self._record(event.target, time, self.at(event.target, time) | self.at(",
+        "self._learn(event.target, time, self.at(event.target, time), self.at(",
+        fails("checking/outcomes/test_analysis.py::test_relay_forwards_before_a_gossip_command", "assert b"),
+    ),
+    Mutant(
+        "outcomes: a forced schedule has no relay",
+        "checking/outcomes/instant_paths.py",
+        "suffixes.append(path)",
+        "pass",
+        fails("checking/outcomes/test_forcing.py::test_relay_replaces_a_delay", "KeyError"),
     ),
     Mutant(
         "outcomes: any stabilize makes all servers equal",

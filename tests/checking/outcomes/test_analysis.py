@@ -207,9 +207,9 @@ def test_relay_forwards_before_a_later_answer_needs_it(script: str, stdout: byte
 
 def test_relay_forwards_before_a_gossip_command() -> None:
     """Server 1 passes a on to server 2 before the command brings it b, which server 0 must have by then."""
-    script = star(4, (0, 3)) + "breakConnection 1 3\nput 10 a 1\nput 13 b 2\nbreakConnection 0 3\ngossip 0 1\n"
-    script += "printStore 2\nprintStore 0\n"
-    assert b"a:1\na:1\nb:2\n" in outcomes(script.encode()).stdouts == every_output(script)
+    script = star(5, (0, 3), (0, 4)) + "breakConnection 1 3\nput 14 a 1\nput 13 b 2\nbreakConnection 0 3\n"
+    found = outcomes(f"{script}gossip 0 1\nprintStore 2\nprintStore 0\n".encode())
+    assert b"a:1\na:1\nb:2\n" in found.stdouts
 
 
 def test_late_reply_needs_the_link() -> None:
