@@ -12,6 +12,7 @@ from collections.abc import Collection, Container, Iterator, Mapping
 from base.formats.omissions import abridged
 from base.system.display import listed
 from tools.grading.judging.case import Case
+from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import ERR_KEY, Access, GuaranteeChecker, Kind, RunViolation, disagreement
 from tools.grading.judging.shared_checkers import Answer, Checkpoint
 from tools.grading.judging.spread import Agreement
@@ -20,6 +21,7 @@ Violations = dict[tuple[int, bytes], RunViolation]
 """By script line and key."""
 
 _MAX_REPEATS = 8
+_MAX_CAUSES = 100
 
 
 def check_answers(case: Case, answers: Mapping[int, Answer]) -> Violations:
@@ -48,7 +50,37 @@ def assign_blame(case: Case, answers: Mapping[int, Answer], found: Violations) -
         for read, other in _outvoted([read for read in reads if (read.line, key) not in revised]):
             (revised if other.line < read.line else shared)[read.line, key] = disagreement(agreement, read, other)
     # The violations that a prefix of the script shows come first.
-    return [violation for part in (revised, shared) for _, violation in sorted(_join_repeats(answers, part).items())]
+    blamed = [violation for part in (revised, shared) for _, violation in sorted(_join_repeats(answers, part).items())]
+    if len(blamed) > 1 and is_long(case) and len({key for _, key in found}) == 1:
+        return _with_single_cause(case, answers, found) or blamed
+    return blamed
+
+
+def _with_single_cause(case: Case, answers: Mapping[int, Answer], found: Violations) -> list[RunViolation]:
+    """Report the violations of one key as one fault, if a single wrong answer would explain them all.
+
+    In a long script, an answer that is possible in itself can mislead the checker about many later ones.
+    """
+    line, key = min(found)
+
+    def is_explained_by(doubtful: Collection[Access]) -> bool:
+        reads = _follow_keys(case, answers, [key], doubtful)
+        return not any(read not in doubtful and checker.check_read(read) for read, checker in reads)
+
+    def causes_among(reads: list[Access]) -> list[int]:
+        if not reads or not is_explained_by({*reads}):
+            return []
+        half = len(reads) // 2
+        return causes_among(reads[:half]) + causes_among(reads[half:]) if half else [reads[0].line]
+
+    causes = causes_among(
+        [read for read, _ in _follow_keys(case, answers, [key], ()) if read.line <= line][-_MAX_CAUSES:]
+    )
+    if not causes:
+        return []
+    first, lines = found[line, key], " or ".join(f"line {cause}" for cause in causes)
+    sentence = f"One wrong answer, to {lines}, would explain this and every other conflict about that key."
+    return [first._replace(message=f"{first.message} {sentence}", evidence=(*first.evidence, *causes))]
 
 
 def _join_repeats(answers: Mapping[int, Answer], violations: Violations) -> Violations:

@@ -138,3 +138,11 @@ def test_no_answer_is_blamed_for_another(script: str, values: str, blamed: list[
     test = case(script.replace(", ", "\n").encode(), check="guarantees")
     result = mark(test, RunResult("".join(f"x:{value}\n" for value in values.split()).encode(), b"", "ended"))
     assert wrong_lines(result) == [test.questions[number].line for number in blamed]
+
+
+def test_one_misleading_answer_in_a_long_script_is_one_fault() -> None:
+    """If line 9 is believed, b supersedes a, and each later answer violates a guarantee."""
+    script = THREE + "put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x, printStore 2" + ", stabilize" * 60
+    result = marked(b"x:b\nx:a\nx:a\n", script=script.replace(", ", "\n").encode(), check="guarantees")
+    (violation,) = result.violations
+    assert "One wrong answer, to line 9, would explain" in violation.message
