@@ -27,7 +27,7 @@ SUMMARIES = {
     "why": "explain the last get, or the get in line LINE",
     "run": "run a script, showing each line",
     "step": "step through a script: Enter runs, Esc pauses",
-    "pauseGossip": "stop gossip, so that only stabilize replicates",
+    "pauseGossip": "stop gossip, so that only commands replicate",
     "resumeGossip": "start gossip that is paused or held",
     "report": "open an HTML report of the session so far",
     "reset": "stop all servers and clients, and start over",
@@ -265,7 +265,7 @@ TOPICS = {
             "A client tries its servers in the order in which it was connected to them. It fails over to the next if a "
             "server is down or can't answer without violating a guarantee.",
         ),
-        ("breakConnection", "createConnection", "shapeConnection", "stabilize", "guarantees"),
+        ("breakConnection", "createConnection", "shapeConnection", "gossip", "stabilize", "guarantees"),
     ),
 }
 
