@@ -21,6 +21,9 @@ python3 "$outcomes" certain
 echo "status $?"
 python3 "$outcomes" missing 2> errors
 echo "status $?"
+python3 "$outcomes" script --script 2 > forced
+tail -n 2 forced
+python3 "$DAADKVS/master.py" < forced
 python3 "$outcomes" --json script > json
 
 cat > use.py <<'END'
