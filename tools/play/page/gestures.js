@@ -17,12 +17,24 @@ const nodeOf = ({ target }) => target.closest("[data-id]")?.dataset.id ?? null;
 
 /** A finger on a client drags it. Anywhere else it may scroll the page, which cancels the gesture (see picture.css).
  *
- *  A tap must not click too, because the page may have scrolled a button under the finger by then. The listener is on the
- *  touched element, since its touchend reaches no ancestor if a redraw has replaced it. */
+ *  A tap must not click too, because the page may have scrolled a button under the finger by then. A sideways stroke
+ *  must not become a fling, because Chromium would use the next tap to stop that. The listeners are on the touched
+ *  element, since its events reach no ancestor if a redraw has replaced it. */
 function onTouch(touch) {
   const cancel = (event) => event.cancelable && event.preventDefault();
-  if (touch.target.closest(".client")) cancel(touch);
-  else touch.target.addEventListener("touchend", cancel, { once: true });
+  if (touch.target.closest(".client")) return cancel(touch);
+  const [start] = touch.changedTouches;
+  const onMove = (move) => {
+    const [{ clientX, clientY }] = move.changedTouches;
+    const isSideways = Math.abs(clientX - start.clientX) > Math.abs(clientY - start.clientY);
+    if (isSideways && move.touches.length === 1) cancel(move);
+  };
+  const onEnd = (end) => {
+    cancel(end);
+    touch.target.removeEventListener("touchmove", onMove);
+  };
+  touch.target.addEventListener("touchmove", onMove, { passive: false });
+  touch.target.addEventListener("touchend", onEnd, { once: true });
 }
 
 export class Gestures {
