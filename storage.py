@@ -50,7 +50,7 @@ master has the next start rewrite the store, from what the page cache still hold
 Recovery
 --------
 Recovery reads the newest snapshot, and then all logs from that generation on. An empty folder gives an empty replica.
-If the log ends in a batch that the master has discarded (control/discarded_batches.py), that is cut off first.
+If the log ends in a batch that the master has discarded (control/batches/discarded.py), that is cut off first.
 
 Two things are normal after a crash:
 

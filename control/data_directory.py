@@ -4,7 +4,7 @@
     DIR/clock            a decimal upper bound on all timestamps issued so far (see vector_clock.py)
     DIR/clock.part       the first bound, while it is being written
     DIR/clock.damaged-T  a corrupt clock file, set aside at time T
-    DIR/discarded-ID-B   empty; server ID must cut batch B from its log (control/discarded_batches.py)
+    DIR/discarded-ID-B   empty; server ID must cut batch B from its log (control/batches/discarded.py)
     DIR/hosts            a line `ID HOST` for each store on another machine; HOST is URL-encoded
     DIR/hosts.part       the next version of that file, while it is being written
     DIR/fingerprint-ID   identifies a remote store on a shared disk (control/remote/fingerprint.py)

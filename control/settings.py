@@ -11,7 +11,7 @@ from typing import NamedTuple
 from base.diagnostics import tracing
 from base.formats.limits import HOST_TIMEOUT_SECONDS, SAFE_HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
 from control.output_paths import OutputError, check_outputs
-from node.protocol.batch import ANSWER_BYTES
+from node.protocol.batches.messages import ANSWER_BYTES
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 
 ENGINE = "dask:"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple, get_type_hints
 
 from base.formats import validation
-from node.protocol.batch import ANSWER_BYTES
+from node.protocol.batches.messages import ANSWER_BYTES
 from node.protocol.shaping import NO_SHAPE
 
 

@@ -19,7 +19,7 @@ Because the header CRC covers the offset, a value that contains a copy of a reco
     |      | is the incarnation that wrote the store's first file. The estimate is what the model    |
     |      | gave as the size of a snapshot's writes (see storage.py), and 0 in a log                |
     | 'D'  | a delta (base/formats/delta.py), with all that was acknowledged together                     |
-    | 'G'  | the delta of a batch (node/protocol/batch.py), after the batch's number (8 bytes)            |
+    | 'G'  | the delta of a batch (node/protocol/batches/), after the batch's number (8 bytes)            |
     | 'T'  | in a log: the largest timestamp that the store held or had heard of before this record  |
     |      | (8 bytes). It is optional, and recovery ignores it                                      |
     | 'E'  | last in a snapshot: its number of deltas, as msgpack                                    |

@@ -7,8 +7,8 @@ from itertools import combinations
 from base.formats.commands import Command
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.world import World
-from node.protocol.batch import Batch, Route
-from node.protocol.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.master_side import Batch, Route
 
 
 class BatchScript:

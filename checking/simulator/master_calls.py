@@ -1,6 +1,6 @@
 """The master's remote calls for batches and stabilize, simulated with injected faults.
 
-The real code in node/protocol/batch.py and node/protocol/stabilize.py decides how to react to them.
+The real code in node/protocol/batches/ and node/protocol/stabilize.py decides how to react to them.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
-from node.protocol.batch import ClientBatch, MemberAnswer, ServerBatch, WireSubBatch
+from node.protocol.batches.client_side import ClientBatch
+from node.protocol.batches.master_side import MemberAnswer
+from node.protocol.batches.messages import WireSubBatch
+from node.protocol.batches.server_side import ServerBatch
 from node.protocol.peer import ExchangesPausedError, IdlePassError
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
@@ -89,7 +92,7 @@ class BatchingClient:
 
 
 class SimulatedBatchCalls:
-    """The implementation of `node.protocol.batch.Calls` for one simulated batch."""
+    """The implementation of `master_side.Calls` for one simulated batch."""
 
     def __init__(self, world: World, interleaving: Interleaving, operations: list[tuple[Command, int]]) -> None:
         """Prepare for a batch of these *operations*, each with the server that a serial run would send it to."""

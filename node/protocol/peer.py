@@ -39,7 +39,7 @@ Because a request says when its sender joined, a delayed request from before a r
 
 Batches
 -------
-A batch (node/protocol/batch.py) separates the steps of a change. `prepare_batch` decides and logs, and then
+A batch (node/protocol/batches/) separates the steps of a change. `prepare_batch` decides and logs, and then
 `commit_batch` applies or `discard_batch` truncates the log. In between, any other change is an error: it would take the
 batch's dots, or follow its record in the log.
 """
@@ -53,7 +53,8 @@ from base.formats import validation
 from base.formats.delta import Delta, pack_delta, unpack_delta
 from base.formats.messages import Operation
 from model import Decision, MergePlan, Model, Pull, PullAnswer, PullRequest
-from node.protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches
+from node.protocol.batches.messages import ANSWER_BYTES
+from node.protocol.batches.server_side import ServerBatch, ServerBatches
 from node.protocol.gossip import Gossip, PeerKnowledge
 from node.protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry

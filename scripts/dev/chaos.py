@@ -13,7 +13,7 @@ from random import Random
 from typing import NamedTuple
 
 from base.diagnostics import tracing
-from node.protocol.batch_planner import EARLY_LINES
+from node.protocol.batches.planner import EARLY_LINES
 from scripts.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
 from scripts.dev.driver import MasterProcess, Output, processes, run_directory, wait_until
 from scripts.dev.nemesis import TIMEOUT_SECONDS, Nemesis, wake

@@ -15,8 +15,8 @@ from support.batches import PADDING
 from support.power_loss import PowerLossDisk
 
 from base.formats.wal import RecordKind, Scan
+from control.batches.discarded import DiscardedBatches
 from control.data_directory import LARGEST_CLOCK, MAX_SKIP, DataDirectory
-from control.discarded_batches import DiscardedBatches
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run, wait_until
 
 JOIN = "joinServer 1\njoinClient 11 1\n"

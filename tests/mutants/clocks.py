@@ -54,7 +54,7 @@ MUTANTS = [
     ),
     Mutant(
         "a discarded batch stays in the client's clock",
-        "node/protocol/batch.py",
+        "node/protocol/batches/client_side.py",
         "        self._session.clock = self._clock\n",
         "",
         violates("but has heard of"),

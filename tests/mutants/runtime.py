@@ -166,7 +166,7 @@ MUTANTS = [
     ),
     Mutant(
         "a stopped run leaves part of a batch",
-        "control/batches.py",
+        "control/batches/coordinator.py",
         "if self._unfinished is not None:",
         "if False:",
         fails(

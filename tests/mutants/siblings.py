@@ -132,10 +132,13 @@ MUTANTS = [
     ),
     Mutant(
         "the size of a batch ignores clocks",
-        "node/protocol/batch.py",
+        "node/protocol/batches/server_side.py",
         " + sum(map(len, pasts))",
         "",
-        fails("node/protocol/test_batch.py::test_size_of_a_reply_counts_each_distinct_clock", "assert reply_bytes("),
+        fails(
+            "node/protocol/batches/test_two_phase_commit.py::test_size_of_a_reply_counts_each_distinct_clock",
+            "assert reply_bytes(",
+        ),
     ),
     Mutant(
         "a merge ignores the dots of the other side",

@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from base.diagnostics.tracing import count_batches
-from node.protocol.batch_planner import EARLY_LINES
+from node.protocol.batches.planner import EARLY_LINES
 from scripts.dev.driver import MasterProcess, Result, run
 
 PADDING = "\n" * EARLY_LINES

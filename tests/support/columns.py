@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgpack
 
 from base.formats.messages import Columns, Operation
-from node.protocol.batch import END
+from node.protocol.batches.messages import END
 from vector_clock import NodeClock
 
 ONLY, FIRST_OF_TWO, SECOND_OF_TWO = (0, END), (0, 0), (1, END)

@@ -1,7 +1,7 @@
 """Run a script, batching the puts, gets and changes of connections that are already waiting in its input.
 
 Collecting a batch never waits for input, so a harness that writes one line and waits for the answer gets it. The next
-batch is collected while the cluster executes the current one, unless that changes connections. node/protocol/batch.py
+batch is collected while the cluster executes the current one, unless that changes connections. node/protocol/batches/
 explains why batches don't change the output. The lines of a discarded batch are put back into the script, and collected
 again.
 """
@@ -15,7 +15,7 @@ from typing import NamedTuple
 from base.diagnostics import tracing
 from base.formats.messages import Done
 from base.system.text import first_invisible, is_blank_or_comment
-from control.batch_draft import CONNECTION_COMMANDS, BatchDraft
+from control.batches.draft import CONNECTION_COMMANDS, BatchDraft
 from control.console.output.progress import ProgressBar, progress_bar_for
 from control.console.output.streams import hidden_when_writing, write_all
 from control.console.output.text_output import line_formatter
@@ -25,8 +25,9 @@ from control.language import grammar
 from control.language.script_reader import RawLines, Script, ScriptStep, parse_step
 from control.output_paths import is_own_output
 from control.settings import Arguments
-from node.protocol.batch import BATCH_BYTES, Batch, Committed, Discarded
-from node.protocol.batch_planner import BatchPlanner, may_form_batch
+from node.protocol.batches.master_side import Batch, Committed, Discarded
+from node.protocol.batches.messages import BATCH_BYTES
+from node.protocol.batches.planner import BatchPlanner, may_form_batch
 
 MAX_BATCHED_LINE = grammar.MAX_KEY
 """Longer lines run alone. Shorter ones can't exceed the limit for a key or a value."""

@@ -13,7 +13,7 @@ from base.formats.messages import Operation
 from base.formats.wal import StorageError
 from checking.simulator.cluster import MemoryLog
 from model import Model
-from node.protocol.batch import END
+from node.protocol.batches.messages import END
 from node.protocol.gossip_loop import GossipLoop
 from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer
 from node.protocol.shaping import NO_SHAPE, Shape

@@ -23,7 +23,7 @@ from base.formats.messages import (
     Value,
 )
 from model import Model, Pull
-from node.protocol.batch import SubBatch
+from node.protocol.batches.client_side import SubBatch
 from node.protocol.session import ServerLostError, Session
 from vector_clock import Dot, NodeClock, Replica, VectorClock, Version
 

@@ -17,7 +17,7 @@ from support.programs import SCHEMA
 from base.formats.delta import pack_delta
 from base.formats.messages import STORE_CHUNK_BYTES
 from daadkvs import Run
-from node.protocol.batch_planner import EARLY_LINES
+from node.protocol.batches.planner import EARLY_LINES
 from scripts.dev.driver import wait_until
 from vector_clock import NodeClock, Replica, VectorClock
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from base.formats.commands import Command
 from control.language.grammar import CommandError
 from control.membership import ClientEntry, Member, Membership, State
-from node.protocol.batch import Batch, Route
-from node.protocol.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.master_side import Batch, Route
 
 CONNECTION_COMMANDS = ("createConnection", "breakConnection")
 

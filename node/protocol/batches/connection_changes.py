@@ -1,4 +1,4 @@
-"""The createConnection and breakConnection commands that a batch spans (batch.py).
+"""The createConnection and breakConnection commands that a batch spans.
 
 Nothing is changed while the batch is collected or prepared. The master only works out where each put and get must go.
 After the commit it makes the net changes, and after a discard there is nothing to roll back.

@@ -1,4 +1,4 @@
-"""A server's part in the two-phase commit of a batch. protocol/batch.py has the logic; this module adds the waiting.
+"""A server's part in the two-phase commit of a batch. This module adds the waiting to the logic.
 
 Each client's sub-batch arrives in the thread of its connection. These threads wait for each other, and one that
 fills a gap decides for all. Until the master commits or discards the batch, exchanges and single operations wait.
@@ -14,7 +14,8 @@ from base.formats.messages import Operation
 from base.formats.wal import StorageError, UncertainAppendError
 from base.system.deadline import Deadline
 from node import store_events
-from node.protocol.batch import ServerBatch, Turn
+from node.protocol.batches.messages import Turn
+from node.protocol.batches.server_side import ServerBatch
 from node.protocol.peer import Peer
 from vector_clock import LatePutError
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.protocol.batch_planner import MAX_LINES, MIN_LINES, BatchPlanner
+from node.protocol.batches.planner import MAX_LINES, MIN_LINES, BatchPlanner
 
 
 def plan(count: int, misses: set[int], aborts: Callable[[range], bool]) -> tuple[list[range], list[range], list[int]]:

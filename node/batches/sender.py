@@ -1,4 +1,4 @@
-"""A client's part in a batch. protocol/batch.py has the logic; this module makes the calls."""
+"""A client's calls in a batch."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from base.rpc import transport
 from base.rpc.probe import ProbingRemote, loss_of
 from base.rpc.stubs import SERVER, Call
 from node import store_events
-from node.protocol.batch import ClientBatch, WireSubBatch
+from node.protocol.batches.client_side import ClientBatch
+from node.protocol.batches.messages import WireSubBatch
 from node.protocol.session import Session
 
 MAX_EXTRA_SOCKETS = 8

@@ -14,19 +14,10 @@ from support.versions import version_of
 from base.formats.messages import NoValue, Operation, Reply, StaleAnswers, Stored, Value
 from checking.simulator.cluster import MemoryLog
 from model import Decision
-from node.protocol.batch import (
-    ANSWER_BYTES,
-    END,
-    Batch,
-    ClientBatch,
-    Committed,
-    Discarded,
-    MemberAnswer,
-    Route,
-    SubBatch,
-    WireSubBatch,
-    reply_bytes,
-)
+from node.protocol.batches.client_side import ClientBatch, SubBatch
+from node.protocol.batches.master_side import Batch, Committed, Discarded, MemberAnswer, Route
+from node.protocol.batches.messages import ANSWER_BYTES, END, WireSubBatch
+from node.protocol.batches.server_side import reply_bytes
 from node.protocol.peer import ExchangesPausedError, Peer
 from node.protocol.session import Session
 from vector_clock import Dot, NodeClock, Replica, Version
