@@ -7,7 +7,7 @@ from itertools import combinations
 from base.formats.commands import Command
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.world import World
-from node.protocol.batches.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.connection_changes import ConnectionChange, ConnectionChanges
 from node.protocol.batches.master_side import Batch, Route
 
 
@@ -46,10 +46,10 @@ class BatchScript:
         if connects and not {end, server} <= {*self._world.links, *self._connections}:
             return
         if end not in self._connections:
-            self._changes.add_for_link(Change(end, server, connects))
+            self._changes.add_for_link(ConnectionChange(end, server, connects))
             (self._links.add if connects else self._links.discard)(frozenset((end, server)))
             return
-        if self._changes.add_for_client(Change(end, server, connects)):
+        if self._changes.add_for_client(ConnectionChange(end, server, connects)):
             self.batch.reroute(end)
         if connects and server not in self._connections[end]:
             self._connections[end].append(server)

@@ -20,7 +20,7 @@ from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
 from node.protocol.batches.client_side import ClientBatch
-from node.protocol.batches.master_side import MemberAnswer
+from node.protocol.batches.master_side import ClientAnswer
 from node.protocol.batches.messages import WireSubBatch
 from node.protocol.batches.server_side import ServerBatch
 from node.protocol.peer import ExchangesPausedError, IdlePassError
@@ -92,7 +92,7 @@ class BatchingClient:
 
 
 class SimulatedBatchCalls:
-    """The implementation of `master_side.Calls` for one simulated batch."""
+    """The implementation of `master_side.BatchCalls` for one simulated batch."""
 
     def __init__(self, world: World, interleaving: Interleaving, operations: list[tuple[Command, int]]) -> None:
         """Prepare for a batch of these *operations*, each with the server that a serial run would send it to."""
@@ -102,7 +102,7 @@ class SimulatedBatchCalls:
         self._batch_id = 0
         self._clients: dict[int, BatchingClient] = {}
         self._active: list[BatchingClient] = []  # those that have neither finished nor died
-        self._answers: dict[int, MemberAnswer] = {}
+        self._answers: dict[int, ClientAnswer] = {}
         self.stores: dict[int, dict[bytes, Write]] = {}
         """Server -> its store when the master decided to commit, which is when the batch must appear to run."""
         self.lost: list[SimulatedClient] = []
@@ -116,7 +116,7 @@ class SimulatedBatchCalls:
         self._clients[client] = BatchingClient(self._world.clients[client], sub_batches)
         self._active.append(self._clients[client])
 
-    def wait(self, client: int) -> MemberAnswer | None:
+    def wait(self, client: int) -> ClientAnswer | None:
         """Return a client's reply. The first call runs all clients to their end."""
         while self._active:
             sent = [self._send_next(one) for one in self._interleaving.shuffled(self._active)]
@@ -199,20 +199,20 @@ class SimulatedBatchCalls:
         server, batch = self._world.servers[sender.awaited], sender.waits_in
         if not server.running or server.id in self._frozen:
             loss = ServerLoss("unresponsive" if server.running else "died")
-            self._finish(sender, MemberAnswer(None, {server.id: loss}))
+            self._finish(sender, ClientAnswer(None, {server.id: loss}))
         elif batch is not None and sender.client.id in batch.replies:
             self._may_freeze(server, AFTER_ONE_REPLY)
             sender.batch.receive(batch.replies[sender.client.id])
             sender.awaited = None
             if not sender.unsent:
-                self._finish(sender, MemberAnswer(sender.batch.answers, {}))
+                self._finish(sender, ClientAnswer(sender.batch.answers, {}))
         elif batch is None or batch.closed:
-            self._finish(sender, MemberAnswer(None, {}))
+            self._finish(sender, ClientAnswer(None, {}))
         else:
             return False
         return True
 
-    def _finish(self, sender: BatchingClient, answer: MemberAnswer) -> None:
+    def _finish(self, sender: BatchingClient, answer: ClientAnswer) -> None:
         self._active.remove(sender)
         self._answers[sender.client.id] = answer
 

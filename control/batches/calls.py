@@ -17,14 +17,14 @@ from control.concurrent_calls import CallResults, await_answers, await_failure, 
 from control.membership import ClientEntry, Membership
 from control.settings import Settings
 from control.supervisor import Supervisor
-from node.protocol.batches.master_side import MemberAnswer
+from node.protocol.batches.master_side import ClientAnswer
 from node.protocol.batches.messages import WireSubBatch
 
-_ClientAnswer = tuple[bytes | None, WireLosses]
+_WireAnswer = tuple[bytes | None, WireLosses]
 
 
-class BatchCalls:
-    """The master's calls for one batch. `master_side.Calls` documents each method.
+class RemoteBatchCalls:
+    """The master's calls for one batch. `master_side.BatchCalls` documents each method.
 
     A process that fails is killed here, but reported by a later command, as it would be without batches.
     """
@@ -37,8 +37,8 @@ class BatchCalls:
         self._members = members
         self._supervisor = supervisor
         self._discarded = discarded
-        self._pending: dict[int, transport.Pending[_ClientAnswer] | transport.CallError] = {}
-        self._results: CallResults[_ClientAnswer] | None = None
+        self._pending: dict[int, transport.Pending[_WireAnswer] | transport.CallError] = {}
+        self._results: CallResults[_WireAnswer] | None = None
         self._is_committed = False
         self._batch_id = 0
         self._servers_of: dict[int, set[int]] = {}  # by client
@@ -52,7 +52,7 @@ class BatchCalls:
         call = Call(CLIENT.exposed_prepare_batch, batch_id, sub_batches, addresses)
         self._pending |= send({client_id: (client.remote, call)})
 
-    def wait(self, client_id: int) -> MemberAnswer | None:
+    def wait(self, client_id: int) -> ClientAnswer | None:
         timeout = BATCH_TIMEOUTS * self._settings.timeout
         if self._results is None:  # wait for all clients together, so that their timeouts don't add up
             self._abort_at_first_failure()
@@ -66,7 +66,7 @@ class BatchCalls:
             self._supervisor.postpone_report(self._members.clients[client_id])
             return None
         answers, losses = self._results.answers[client_id]
-        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), losses_from_wire(losses))
+        return ClientAnswer(None if answers is None else msgpack.unpackb(answers), losses_from_wire(losses))
 
     def _abort_at_first_failure(self) -> None:
         """If clients move, one that gives up never sends its other sub-batches. Don't let servers wait for those."""

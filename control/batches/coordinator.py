@@ -9,7 +9,7 @@ from base.formats.wal import StorageError
 from base.rpc import transport
 from base.rpc.stubs import CLIENT, SERVER, Call
 from control import trace_events
-from control.batches.calls import BatchCalls, notify_client
+from control.batches.calls import RemoteBatchCalls, notify_client
 from control.batches.discarded import DiscardedBatches
 from control.batches.draft import BatchDraft
 from control.concurrent_calls import Calls, await_answers, send
@@ -18,7 +18,7 @@ from control.language.script_reader import ScriptStep
 from control.membership import ClientEntry, Membership
 from control.settings import Settings
 from control.supervisor import Supervisor
-from node.protocol.batches.connection_changes import Change
+from node.protocol.batches.connection_changes import ConnectionChange
 from node.protocol.batches.master_side import Batch, Committed, Discarded
 
 
@@ -38,7 +38,7 @@ class Batches:
         self._supervisor = supervisor
         self._clock = clock
         self._discarded = discarded
-        self._calls: BatchCalls
+        self._calls: RemoteBatchCalls
         self._unfinished: tuple[set[int], int] | None = None  # that batch's servers and its id
 
     def report_new_deaths(self) -> None:
@@ -76,7 +76,7 @@ class Batches:
         if tracing.on:
             trace_events.record_batch(steps)
             tracing.event("issued", timestamps=list(range(first, first + batch.size)))
-        self._calls = BatchCalls(self._settings, self._members, self._supervisor, self._discarded)
+        self._calls = RemoteBatchCalls(self._settings, self._members, self._supervisor, self._discarded)
         self._unfinished = batch.servers, batch_id
         batch.start(self._calls, batch_id, first)
         return True
@@ -93,7 +93,7 @@ class Batches:
             self._change_links(draft.changes.net_for_links())
         return result
 
-    def _change_connections(self, changes: Iterable[Change]) -> None:
+    def _change_connections(self, changes: Iterable[ConnectionChange]) -> None:
         """Connect and disconnect clients. Nothing waits for them, since each runs its calls in order."""
         for client_id, server_id, connects in changes:
             client, address = self._members.clients[client_id], self._members.servers[server_id].address
@@ -106,7 +106,7 @@ class Batches:
                 client.connections.remove(server_id)
                 notify_client(client, Call(CLIENT.exposed_break_connection, server_id))
 
-    def _change_links(self, changes: Collection[Change]) -> None:
+    def _change_links(self, changes: Collection[ConnectionChange]) -> None:
         """Restore and cut links, with at most two calls to each server."""
         links, unsent = self._members.links, self._members.unsent_changes
         for restores, method in (True, SERVER.exposed_create_connection), (False, SERVER.exposed_break_connection):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from base.formats.commands import Command
 from control.language.grammar import CommandError
 from control.membership import ClientEntry, Member, Membership, State
-from node.protocol.batches.connection_changes import Change, ConnectionChanges
+from node.protocol.batches.connection_changes import ConnectionChange, ConnectionChanges
 from node.protocol.batches.master_side import Batch, Route
 
 CONNECTION_COMMANDS = ("createConnection", "breakConnection")
@@ -81,7 +81,7 @@ class BatchDraft:
             return False
         self._routes.assume_states(end, server)
         self.change_count += 1
-        change = Change(end.id, server.id, connects)
+        change = ConnectionChange(end.id, server.id, connects)
         if not isinstance(end, ClientEntry):
             if self.changes.add_for_link(change):
                 self.untried.update(one for one in (end, server) if one.id not in self.batch.servers)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 
-class Change(NamedTuple):
+class ConnectionChange(NamedTuple):
     """A connection that is made or broken."""
 
     end: int
@@ -26,7 +26,7 @@ class ConnectionChanges:
         """Start from each client's present servers, in order, and from the present links between servers."""
         self._connections_of = connections_of
         self._are_linked = are_linked
-        self._broken: dict[tuple[int, int], Change] = {}  # by client and server, for present connections only
+        self._broken: dict[tuple[int, int], ConnectionChange] = {}  # by client and server, for present connections only
         self._connections: dict[int, list[int]] = {}  # of the clients that have changed theirs
         self._links: dict[tuple[int, int], bool] = {}  # (lower id, higher id) -> whether they are linked
 
@@ -34,7 +34,7 @@ class ConnectionChanges:
         """Return a client's servers in the order in which it will try them."""
         return self._connections.get(client, self._connections_of(client))
 
-    def add_for_client(self, change: Change) -> bool:
+    def add_for_client(self, change: ConnectionChange) -> bool:
         """Add a change between a client and a server. Return whether it has any effect."""
         client, server, connects = change
         before = self.connections(client)
@@ -45,26 +45,28 @@ class ConnectionChanges:
             self._broken[client, server] = change
         return True
 
-    def add_for_link(self, change: Change) -> bool:
+    def add_for_link(self, change: ConnectionChange) -> bool:
         """Add a change between two servers. Return whether it has any effect."""
         ends = min(change.end, change.server), max(change.end, change.server)
         was_linked = self._links.get(ends, self._are_linked(*ends))
         self._links[ends] = change.connects
         return change.connects != was_linked
 
-    def net_for_clients(self) -> list[Change]:
+    def net_for_clients(self) -> list[ConnectionChange]:
         """Return the changes that lead to the clients' final connections, in the order in which to make them.
 
         A connection that was broken and made again is in the result twice, because it has moved to the end.
         """
         made = [
-            Change(client, server, True)
+            ConnectionChange(client, server, True)
             for client, servers in self._connections.items()
             for server in servers
             if (client, server) in self._broken or server not in self._connections_of(client)
         ]
         return [*self._broken.values(), *made]
 
-    def net_for_links(self) -> list[Change]:
+    def net_for_links(self) -> list[ConnectionChange]:
         """Return the changes that lead to the final links."""
-        return [Change(*ends, linked) for ends, linked in self._links.items() if linked != self._are_linked(*ends)]
+        return [
+            ConnectionChange(*ends, linked) for ends, linked in self._links.items() if linked != self._are_linked(*ends)
+        ]

@@ -20,7 +20,7 @@ from base.formats.output import answer_line
 from node.protocol.batches.messages import END, Turn, WireSubBatch
 
 
-class MemberAnswer(NamedTuple):
+class ClientAnswer(NamedTuple):
     """A client's reply to the master for its sub-batches."""
 
     answers: list[GetAnswer] | None
@@ -56,13 +56,13 @@ class Discarded(NamedTuple):
     """For "failover", the positions of the gets that missed, in ascending order."""
 
 
-class Calls(Protocol):
+class BatchCalls(Protocol):
     """The remote calls that the master makes for a batch. Servers and clients are given by id."""
 
     def send(self, client: int, batch_id: int, sub_batches: tuple[WireSubBatch, ...], /) -> None:
         """Send a client its sub-batches, in script order, without waiting for the reply."""
 
-    def wait(self, client: int, /) -> MemberAnswer | None:
+    def wait(self, client: int, /) -> ClientAnswer | None:
         """Wait for a client's reply. Return None, after killing the client, if it is dead or times out."""
 
     def commit(self, servers: Collection[int], batch_id: int, /) -> None:
@@ -72,7 +72,7 @@ class Calls(Protocol):
         """Make these servers discard the batch. Kill and return those that don't confirm it."""
 
     def kill_server(self, server: int, loss: ServerLoss, /) -> None:
-        """Kill a server that a client has reported as failed (see `MemberAnswer.losses`)."""
+        """Kill a server that a client has reported as failed (see `ClientAnswer.losses`)."""
 
     def truncate(self, server: int, batch_id: int, /) -> None:
         """Remove the batch's record, if there is one, from a dead server's log: now, or else at its next start."""
@@ -96,7 +96,7 @@ class ClientCommands(NamedTuple):
 class Batch:
     """The master's side of a batch. `add` the commands that it `accepts`, then call `start` and `finish`.
 
-    Its methods block only in the `Calls` that they are given.
+    Its methods block only in the `BatchCalls` that they are given.
     """
 
     def __init__(self, route_of: Callable[[int], Route | None]) -> None:
@@ -153,7 +153,7 @@ class Batch:
             self.bytes += len(value)
         self.size += 1
 
-    def start(self, calls: Calls, batch_id: int, first_timestamp: int) -> None:
+    def start(self, calls: BatchCalls, batch_id: int, first_timestamp: int) -> None:
         """Send each client its sub-batches.
 
         *batch_id* must exceed all earlier ids. The commands get consecutive timestamps from *first_timestamp*.
@@ -178,7 +178,7 @@ class Batch:
             until[server] = self.timestamps[positions[0]] if has_moves else 0
         return turns[::-1]
 
-    def finish(self, calls: Calls) -> Committed | Discarded:
+    def finish(self, calls: BatchCalls) -> Committed | Discarded:
         """Wait for all clients, and then commit or discard the batch everywhere."""
         replies = {client: reply for client in self.clients if (reply := calls.wait(client)) is not None}
         answers = {client: reply.answers for client, reply in replies.items() if reply.answers is not None}
@@ -206,7 +206,7 @@ class Batch:
             for position, value in zip(positions, values, strict=True):
                 yield position, server, next(unread[client]) if value is None else None
 
-    def _discard(self, calls: Calls, losses: Mapping[int, ServerLoss], answered: Collection[int]) -> None:
+    def _discard(self, calls: BatchCalls, losses: Mapping[int, ServerLoss], answered: Collection[int]) -> None:
         """Remove the batch from all servers, including the failed ones, and from the clients that *answered*."""
         for server, loss in losses.items():
             calls.kill_server(server, loss)

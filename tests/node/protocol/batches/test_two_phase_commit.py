@@ -15,7 +15,7 @@ from base.formats.messages import NoValue, Operation, Reply, StaleAnswers, Store
 from checking.simulator.cluster import MemoryLog
 from model import Decision
 from node.protocol.batches.client_side import ClientBatch, SubBatch
-from node.protocol.batches.master_side import Batch, Committed, Discarded, MemberAnswer, Route
+from node.protocol.batches.master_side import Batch, ClientAnswer, Committed, Discarded, Route
 from node.protocol.batches.messages import ANSWER_BYTES, END, WireSubBatch
 from node.protocol.batches.server_side import reply_bytes
 from node.protocol.peer import ExchangesPausedError, Peer
@@ -71,10 +71,10 @@ class LocalCalls:
             assert batch.is_complete, "without moves, a server decides once"
             peer.prepare_batch(batch)
 
-    def wait(self, client: int) -> MemberAnswer | None:
+    def wait(self, client: int) -> ClientAnswer | None:
         peer, _ = self.servers[SERVER_OF[client]]
         reply = peer.batches.latest.replies.get(client)
-        return MemberAnswer(None if reply is None else self._sub_batches[client].receive(reply), {})
+        return ClientAnswer(None if reply is None else self._sub_batches[client].receive(reply), {})
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         for server in servers:
