@@ -185,7 +185,7 @@ class Model:
             last_puts = {write.key: write for write in decision.writes}
             self._index.update(added=last_puts.values(), removed=self.siblings(last_puts))
             self._store |= {key: [write] for key, write in last_puts.items()}
-            self.context.vector[self.replica] = decision.writes[-1].counter
+            self.context.add_range(self.replica, decision.writes[0].counter, decision.writes[-1].counter + 1)
             self.clock = decision.clock
 
     def get(self, key: bytes) -> Write | None:

@@ -9,7 +9,7 @@ Vector clocks
 -------------
 A *replica* is one *incarnation* of one server: its id, plus a unique number that the master issues with each
 joinServer. A replica numbers the puts that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
-called a *dot*. A dot identifies one write and is never reused.
+called a *dot*. A dot identifies one write and is never reused. (A replica may skip counters after a failed batch.)
 
 A *vector clock* maps replicas to counters. Every server and every client has one, across all keys, which counts the
 puts that it has heard of. To *merge* two clocks is to take the larger counter in each entry.
@@ -305,6 +305,7 @@ class ReplicaClock:
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._counter = 0  # the replica's own entry
+        self._last_used = 0  # the last counter that was given to a write, or skipped
         self._past = VectorClock()  # the clock as of the last merge that changed it
         self._latest = 0
         self._vector: VectorClock | None = self._past  # both parts together, computed on demand
@@ -329,9 +330,13 @@ class ReplicaClock:
         """
         if timestamp < self._latest:
             raise LatePutError
-        self._counter += 1
+        self._counter = self._last_used = self._last_used + 1
         self._latest, self._vector = timestamp, None
         return Version(timestamp, *self._replica, self._counter, self._past.pack())
+
+    def skip(self, count: int) -> None:
+        """Leave the next *count* dots unused. The replica's own entry jumps over them with the next write."""
+        self._last_used += count
 
 
 # -- the order of writes -----------------------------------------------------------------------------------
@@ -512,7 +517,7 @@ class Context:
     def add(self, dot: Dot) -> None:
         """Add one dot."""
         replica, counter = dot
-        self._add_range(replica, counter, counter + 1)
+        self.add_range(replica, counter, counter + 1)
 
     def add_dots_of(self, writes: Iterable[Versioned]) -> None:
         """Add the dots of these writes."""
@@ -527,18 +532,19 @@ class Context:
         present = set(counters)
         bounds = present ^ {counter + 1 for counter in present}  # only the start and the stop of a range occur once
         for start, stop in Ranges(sorted(bounds)):
-            self._add_range(replica, start, stop)
+            self.add_range(replica, start, stop)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""
         beyond = other.beyond(self)
         for replica, counter in beyond.vector.items():
-            self._add_range(replica, 1, counter + 1)
+            self.add_range(replica, 1, counter + 1)
         for replica, ranges in beyond.cloud.items():
             for start, stop in ranges:
-                self._add_range(replica, start, stop)
+                self.add_range(replica, start, stop)
 
-    def _add_range(self, replica: Replica, start: int, stop: int) -> None:
+    def add_range(self, replica: Replica, start: int, stop: int) -> None:
+        """Add the dots of one replica from the counter *start* up to, but excluding, *stop*."""
         known = self.vector.get(replica, 0)
         if start > known + 1:
             self.cloud.setdefault(replica, Ranges()).add(start, stop)

@@ -1,12 +1,12 @@
 """An oracle for vector clocks and siblings: the explicit set of puts that each server, client and write has heard of.
 
-The sets follow the messages that the simulator delivers. They are never derived from a clock, except where a corrupt
-disk leaves open how much a server remembers.
+The sets follow the messages that the simulator delivers. They are derived from a clock in only two cases: a corrupt
+disk leaves open how much a server remembers, and a write of a discarded batch has heard of puts that don't exist.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 
 from base.formats.messages import Write
@@ -32,9 +32,11 @@ class CausalHistory:
         from_client = self._heard[client] if client is not None else frozenset()
         past = self._pasts[write.dot] = self._heard[server] = self._heard[server] | from_client | {write.dot}
         clock = clock_of(write.version)
-        _check_counts(f"{write}", clock, past)
+        _check_clock(f"{write}", clock, past)
         for dot in self._pasts.keys() - {write.dot}:
             other = self._writes[dot]
+            if clock_of(other.version).covers(write.dot):
+                raise InvariantError(f"{write} has a dot that the older {other} already covers")
             expected = Causality.BEFORE if dot in past else Causality.CONCURRENT
             if clock_of(other.version).compare(clock) is not expected:
                 raise InvariantError(f"the clock of {other} is not {expected.value} that of {write}")
@@ -42,6 +44,13 @@ class CausalHistory:
                 raise InvariantError(f"happened-before is not transitive from {other} to {write}")
             if dot in past and other.timestamp > write.timestamp:
                 raise InvariantError(f"{other} happened before {write}, but has a later timestamp")
+
+    def stranded(self, writes: list[Write]) -> None:
+        """Record the writes of a discarded batch that have stayed in the logs of dead servers."""
+        for write in writes:
+            clock = clock_of(write.version)
+            self._pasts[write.dot] = frozenset([*filter(clock.covers, self._writes), *clock.entries])
+            self._heard[write.server] |= self._pasts[write.dot]
 
     def reply(self, server: int, client: int) -> None:
         """Record that a client has received a reply."""
@@ -77,7 +86,7 @@ class CausalHistory:
         if server in self._uncertain:
             self._uncertain.remove(server)
             left = [dot for dot in self._heard[server] if clock.covers(dot)] + [write.dot for write in writes]
-            self._heard[server] = frozenset().union(*(self._pasts[dot] for dot in left))
+            self._heard[server] = frozenset().union(*(self._pasts.get(dot, [dot]) for dot in left))
         self.check(server, clock)
 
     def check_siblings(self, server: int, received: Collection[Dot], context: Context, siblings: list[Write]) -> None:
@@ -89,7 +98,7 @@ class CausalHistory:
             earlier
             for dot in received
             for earlier in self._pasts[dot] - {dot}
-            if self._writes[earlier].key == self._writes[dot].key
+            if earlier in self._writes and self._writes[earlier].key == self._writes[dot].key
         }
         expected = sorted(self._writes[dot] for dot in received if dot not in replaced)
         if sorted(siblings) != expected:
@@ -100,10 +109,10 @@ class CausalHistory:
 
     def check(self, node: int, clock: VectorClock) -> None:
         """Check the clock of a server or client."""
-        _check_counts(f"node {node}", clock, self._heard[node])
+        _check_clock(f"node {node}", clock, self._heard[node])
 
 
-def _check_counts(owner: str, clock: VectorClock, puts: Puts) -> None:
-    counts = Counter(dot.replica for dot in puts)
-    if dict(clock.entries) != counts:
-        raise InvariantError(f"{owner} has {clock}, but has heard of {dict(counts)}")
+def _check_clock(owner: str, clock: VectorClock, puts: Puts) -> None:
+    latest = dict(sorted(puts))  # by replica
+    if dict(clock.entries) != latest:
+        raise InvariantError(f"{owner} has {clock}, but has heard of {latest}")

@@ -5,7 +5,7 @@ It is maintained outside the store and shares none of its logic, so that it cann
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from copy import copy
 from typing import Any
 
@@ -69,14 +69,16 @@ class GhostState:
         self.acknowledged.setdefault(server, {})[key] = timestamp
 
     def prepared(self, replica: Replica, writes: list[Write]) -> None:
-        """Record the writes that a replica has logged for a batch. They don't exist unless the batch commits."""
+        """Record the writes that a replica has logged for a batch. They don't exist until `end_batch`."""
         self._prepared.append((replica, writes))
 
-    def end_batch(self, commits: bool) -> None:
-        """Record the master's decision on the batch in progress."""
-        prepared, self._prepared = self._prepared, []
-        for replica, writes in prepared if commits else ():
+    def end_batch(self, kept_by: Collection[int]) -> list[Write]:
+        """Record which servers' logs keep the batch in progress, and return the writes that exist from now on."""
+        kept = [(replica, writes) for replica, writes in self._prepared if replica.server in kept_by]
+        self._prepared = []
+        for replica, writes in kept:
             self.logged(replica, writes)
+        return [write for _, writes in kept for write in writes]
 
     def forget_disk(self, server: int) -> None:
         """Waive durability for a server that has lost all or part of its disk."""

@@ -107,6 +107,8 @@ class SimulatedBatchCalls:
         """Server -> its store when the master decided to commit, which is when the batch must appear to run."""
         self.lost: list[SimulatedClient] = []
         """Clients that have died."""
+        self.stranded: list[int] = []
+        """Dead servers whose logs keep the batch, although it was discarded."""
         self._late: list[BatchingClient] = []
         self._strays: list[BatchingClient] = []  # they have died
         self._frozen: set[int] = set()  # servers
@@ -218,7 +220,7 @@ class SimulatedBatchCalls:
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         self.stores = {server: self._world.servers[server].store() for server in servers}
-        self._world.ghost.end_batch(commits=True)
+        self._world.ghost.end_batch(kept_by=servers)
         for command, server in self._operations:  # as if they had run one at a time
             client = command.ids[0]
             if (write := self._world.ghost.write_of(command.value)) is not None:
@@ -229,7 +231,6 @@ class SimulatedBatchCalls:
                 self._world.peers[server].commit_batch(batch_id, self._world.now)
 
     def discard(self, servers: Collection[int], batch_id: int) -> Collection[int]:
-        self._world.ghost.end_batch(commits=False)
         unconfirmed = [server for server in servers if not self._discard(server, batch_id)]
         for stray in self._strays:
             self._submit(stray)
@@ -259,8 +260,16 @@ class SimulatedBatchCalls:
         self._world.kill(self._world.servers[server])
 
     def truncate(self, server: int, batch_id: int) -> None:
+        if self._world.servers[server].keeps_discarded_batch:
+            self.stranded.append(server)
+            return
         cut_batch(self._world.servers[server].folder, batch_id, persistent=True)
         self._world.servers[server].unsynced.clear()
+
+    def skip_dots(self, servers: Collection[int], count: int) -> None:
+        for server in servers:
+            if self._reaches(server):
+                self._world.peers[server].model.clock.skip(count)
 
     def undo(self, client: int) -> None:
         self._clients[client].batch.undo()

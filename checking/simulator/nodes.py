@@ -104,6 +104,8 @@ class SimulatedServer:
         """Where it will crash during its next append: the second argument of the `fuse` step."""
         self.freeze: int | None = None
         """When it will hang during its next batch (see master_calls.py)."""
+        self.keeps_discarded_batch = False
+        """Whether the master, after its death, will be unable to remove a batch from its log, then or later."""
         self.fsync_fails = False
         """Whether an fsync will fail during its next batch."""
         self.failing_calls: tuple[str, ...] = ()

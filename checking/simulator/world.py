@@ -191,7 +191,7 @@ class World(SimulatedCluster):
         log.start(peer.model)
         server.peer, server.crash_point = peer, None
         server.disk = FaultyDisk(server, log, background, self.ghost, self.causality)
-        server.freeze, server.fsync_fails, server.asked = None, False, {}
+        server.freeze, server.keeps_discarded_batch, server.fsync_fails, server.asked = None, False, False, {}
         server.failing_calls, server.stray_put, server.unsynced = (), None, {}
         for server_id, shape in self._shapes_of(server.id):
             peer.shape(server_id, shape)

@@ -82,6 +82,9 @@ class RemoteBatchCalls:
     def discard(self, server_ids: Collection[int], batch_id: int) -> Collection[int]:
         return self._ask_servers(server_ids, Call(SERVER.exposed_discard_batch, batch_id))
 
+    def skip_dots(self, server_ids: Collection[int], count: int) -> None:
+        self._ask_servers(server_ids, Call(SERVER.exposed_skip_dots, count))
+
     def _ask_servers(self, server_ids: Collection[int], call: Call[None]) -> Collection[int]:
         """Make one call on each server. Kill and return those that don't answer."""
         answers, failures = self._supervisor.try_servers(dict.fromkeys(server_ids, call))

@@ -79,6 +79,28 @@ class TestRuns:
             assert master.do("joinServer 1\nprintStore 1") == (OLD, [])
         assert [*tmp_path.glob("discarded-*")] == []
 
+    @pytest.mark.parametrize("fault", ["lost record", "damaged log"])
+    def test_returned_put_loses_to_a_later_one(self, tmp_path: Path, fault: str) -> None:
+        """Client 10 moves, so the clock of its put on server 1 counts the put that server 0 then discards."""
+        log = tmp_path / "server-1" / "log.0"
+        with MasterProcess(f"--data-dir={tmp_path}", "--gossip-interval=0", "--timeout=60") as master:
+            master.do(PADDING + "joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 11 0")
+            master.signal("client 11", signal.SIGSTOP)
+            master.send("put 10 a 1\ncreateConnection 10 1\nbreakConnection 10 0\nput 10 k failed\nput 11 b 2")
+            wait_until(lambda: b"failed" in log.read_bytes(), "server 1 to prepare")
+            master.signal("server 1", signal.SIGKILL)
+            with (log.parent / "lock").open("r+b") as lock:
+                fcntl.lockf(lock, fcntl.LOCK_EX)
+                master.signal("client 10", signal.SIGKILL)
+                master.signal("client 11", signal.SIGKILL)
+                assert master.do("joinClient 12 0\nput 12 k later\nprintStore 0")[0] == b"k:later\n"
+        if fault == "lost record":
+            next(tmp_path.glob("discarded-*")).unlink()
+        else:
+            log.write_bytes(log.read_bytes() + b"damage" * 20)
+        script = "joinServer 0\njoinServer 1\nprintStore 1\nstabilize\nprintStore 1\n"
+        assert run(script, f"--data-dir={tmp_path}").stdout == b"k:failed\nk:later\n"
+
     def test_failed_start_keeps_the_record(self, data: Path) -> None:
         with (data / "server-1" / "lock").open("r+b") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)

@@ -60,6 +60,13 @@ MUTANTS = [
         violates("which nobody has written"),
     ),
     Mutant(
+        "the dots of a stranded batch are used again",
+        "node/protocol/batches/master_side.py",
+        "if dead and self.has_moves:",
+        "if False:",
+        violates("already covers"),
+    ),
+    Mutant(
         "a batch commits although a get missed",
         "node/protocol/batches/master_side.py",
         "if is_prepared and not misses:",

@@ -48,6 +48,11 @@ Failures
 --------
 A server that fails after it has answered all sub-batches keeps the writes in its log, so the batch can still commit.
 If the batch is discarded, the master kills each server that does not confirm this, and truncates that server's log.
+
+That truncation can fail too, and the discarded writes then return with the server. If a client moved in the batch,
+their clocks count puts that other servers have discarded. A new put that took one of those dots would seem to have
+happened before them, and be replaced. So if a batch with moves loses a server, the other servers *skip* its dots.
+
 Only the master ends a prepared batch. If a signal stops the run first, the master truncates all logs. If it is killed,
 the writes, which nobody was told of, survive in some logs.
 

@@ -77,6 +77,9 @@ class BatchCalls(Protocol):
     def truncate(self, server: int, batch_id: int, /) -> None:
         """Remove the batch's record, if there is one, from a dead server's log: now, or else at its next start."""
 
+    def skip_dots(self, servers: Collection[int], count: int, /) -> None:
+        """Make these servers leave their next *count* dots unused, and kill those that don't confirm it."""
+
     def undo(self, client: int, /) -> None:
         """Make a client forget the batch before it runs any other command (see `ClientBatch.undo`)."""
 
@@ -121,6 +124,11 @@ class Batch:
     def clients(self) -> Collection[int]:
         """The clients that have commands."""
         return self._latest.keys()
+
+    @property
+    def has_moves(self) -> bool:
+        """Whether a client has more than one sub-batch, and so carries its clock from one server to another."""
+        return len(self._sub_batches) > len(self._latest)
 
     def accepts(self, client: int, is_get: bool) -> bool:
         """Return whether a put or get of this client may be added."""
@@ -168,14 +176,13 @@ class Batch:
 
     def _turns(self) -> list[Turn]:
         """Return the turn of each sub-batch. Without moves, nobody needs an early reply, so a server decides once."""
-        has_moves = len(self._sub_batches) > len(self._latest)
         counts = Counter(sub_batch.server for sub_batch in self._sub_batches)
         until = dict.fromkeys(self.servers, END)
         turns: list[Turn] = []
         for _, server, _, _, positions in reversed(self._sub_batches):
             counts[server] -= 1
             turns.append((counts[server], until[server]))
-            until[server] = self.timestamps[positions[0]] if has_moves else 0
+            until[server] = self.timestamps[positions[0]] if self.has_moves else 0
         return turns[::-1]
 
     def finish(self, calls: BatchCalls) -> Committed | Discarded:
@@ -211,8 +218,11 @@ class Batch:
         for server, loss in losses.items():
             calls.kill_server(server, loss)
         unconfirmed = calls.discard([server for server in self.servers if server not in losses], self._batch_id)
-        for server in (*losses, *unconfirmed):
+        dead = [*losses, *unconfirmed]
+        for server in dead:
             calls.truncate(server, self._batch_id)
+        if dead and self.has_moves:
+            calls.skip_dots(self.servers.difference(dead), self.size)
         for client in answered:
             calls.undo(client)
 

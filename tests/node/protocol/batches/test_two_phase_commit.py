@@ -91,7 +91,7 @@ class LocalCalls:
     def never(self, *_: Any) -> Any:
         raise AssertionError("no server fails here")
 
-    kill_server = truncate = never
+    kill_server = truncate = skip_dots = never
 
 
 def batch_of(commands: Commands, can_miss: Collection[int] = ()) -> Batch:
