@@ -8,14 +8,14 @@ method. At run time its attributes are only names, and the caller doesn't load t
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, TypeVarTuple
 
 if TYPE_CHECKING:
     from client import Client
     from server import Server
     from watchdog import Watchdog
 
-_P = ParamSpec("_P")
+_Args = TypeVarTuple("_Args")
 _R_co = TypeVar("_R_co", covariant=True)
 
 
@@ -24,11 +24,10 @@ class Call(tuple[Any, ...], Generic[_R_co]):
 
     __slots__ = ()
 
-    def __new__(cls, method: Callable[_P, _R_co], /, *args: _P.args, **kwargs: _P.kwargs) -> Self:
-        """Describe a call of a stub's *method*. Raises TypeError for keyword arguments, which can't be sent."""
-        if kwargs:
-            raise TypeError(f"exposed_{method} must be called with positional arguments")
-        return tuple.__new__(cls, (method, *args))
+    def __new__(cls, method: Callable[[*_Args], _R_co], /, *args: *_Args) -> Self:
+        """Describe a call of a stub's *method*. Only positional arguments can be sent."""
+        items: tuple[Any, ...] = (method, *args)
+        return tuple.__new__(cls, items)
 
 
 class _Stub:

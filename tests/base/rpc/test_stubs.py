@@ -20,7 +20,8 @@ def calls(remote: Remote) -> None:
     context: bytes = remote.call(Call(SERVER.exposed_context, b""))
     remote.call(Call(SERVER.exposed_putt, b"key", 1))  # attr-defined
     remote.call(Call(SERVER.exposed_get, 1, b"key"))  # arg-type
-    remote.call(Call(CLIENT.exposed_server_down))  # call-arg
+    remote.call(Call(CLIENT.exposed_server_down))  # arg-type
+    remote.call(Call(SERVER.exposed_get, b"key", 1, timestamp=1))  # call-arg
     signal: str = remote.send(Call(WATCHDOG.exposed_kill_server, True)).wait()  # assignment
     remote.notify(("get", b"key", 1))  # arg-type
 """
@@ -28,8 +29,6 @@ def calls(remote: Remote) -> None:
 
 def test_call_is_a_name_and_arguments() -> None:
     assert Call(SERVER.exposed_get, b"key", 7) == ("get", b"key", 7)
-    with pytest.raises(TypeError, match="exposed_get must be called with positional arguments"):
-        Call(SERVER.exposed_get, b"key", timestamp=7)
     with pytest.raises(AttributeError, match="recover can't be called from another process"):
         Call(SERVER.recover)
 
