@@ -87,7 +87,7 @@ class ClientCalls:
         except transport.CallError as failure:
             self._supervisor.kill_and_report({client.id: failure})
             error = not_running("client", client.id)
-            if call[0] == "put":
+            if call[0] == "put":  # the name of the method
                 error = UncertainPutError(f"{error}; uncertain: the value may still appear later", timestamp)
             raise error from failure
         if losses:

@@ -67,7 +67,7 @@ BATCH_TIMEOUTS = 2
 LAST_SUB_BATCH_TIMEOUTS = 0.25
 """A client that has spent this long on a batch aborts it rather than send another sub-batch.
 
-That one may take 1.5 timeouts if its server is frozen, and the client must still answer within `BATCH_TIMEOUTS`.
+A sub-batch may take 1.5 timeouts if its server is frozen, and the client must still answer within `BATCH_TIMEOUTS`.
 """
 
 AGENT_KILL_TIMEOUTS = 1.5

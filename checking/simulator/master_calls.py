@@ -79,16 +79,15 @@ class BatchingClient:
         """The server that has its latest sub-batch, until that replies."""
         self.waits_in: ServerBatch | None = None
         """That server's batch, or None if it has rejected the sub-batch."""
-        late, client.late = client.late, None
-        self._fault = None if late is None else late % 4
-        self._unsent_at_fault = 0 if late is None else len(sub_batches) - late // 4 % len(sub_batches)
+        self._faults: dict[int, int] = {}  # the number of unsent sub-batches -> the fault that strikes then
+        if client.late is not None:
+            position, fault = divmod(client.late, 4)
+            self._faults[len(sub_batches) - position % len(sub_batches)] = fault
+            client.late = None
 
     def take_fault(self) -> int | None:
         """Return the fault that strikes at the next sub-batch, if any."""
-        if len(self.unsent) != self._unsent_at_fault:
-            return None
-        fault, self._fault = self._fault, None
-        return fault
+        return self._faults.pop(len(self.unsent), None)
 
 
 class SimulatedBatchCalls:

@@ -69,7 +69,10 @@ class RemoteBatchCalls:
         return ClientAnswer(None if answers is None else msgpack.unpackb(answers), losses_from_wire(losses))
 
     def _abort_at_first_failure(self) -> None:
-        """If clients move, one that gives up never sends its other sub-batches. Don't let servers wait for those."""
+        """In a batch with moves, abort on all servers as soon as one client fails.
+
+        That client will never send its remaining sub-batches, for which their servers would wait until a timeout.
+        """
         has_moves = any(len(servers) > 1 for servers in self._servers_of.values())
         if has_moves and await_failure(self._pending, lambda answer: answer[0] is None, self._settings.timeout / 2):
             servers = set().union(*self._servers_of.values())

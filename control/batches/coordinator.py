@@ -39,14 +39,14 @@ class Batches:
         self._clock = clock
         self._discarded = discarded
         self._calls: RemoteBatchCalls
-        self._unfinished: tuple[set[int], int] | None = None  # that batch's servers and its id
+        self._unfinished: tuple[set[int], int] | None = None  # the servers and the id of the batch in flight
 
     def report_new_deaths(self) -> None:
         """Report new deaths. Those found in a discarded batch still wait for a command that uses the dead process."""
         self._supervisor.report_deaths(used=())
 
     def ping_untried(self, draft: BatchDraft) -> None:
-        """Kill the frozen processes that a draft's changes of connections would run into. That outdates the draft."""
+        """Ping the members in `draft.untried`, and kill those that don't answer. The draft is then outdated."""
         pings: Calls[object] = {
             member.id: (member.remote, Call(CLIENT.exposed_ping))
             for member in draft.untried

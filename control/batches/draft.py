@@ -12,7 +12,11 @@ CONNECTION_COMMANDS = ("createConnection", "breakConnection")
 
 
 class _Routes:
-    """Finds the clients' routes. It is apart from the draft, which a reference cycle would keep in memory."""
+    """Finds the clients' routes.
+
+    The batch keeps the method `of`. If that were a method of the draft, the two would form a reference cycle, and stay
+    in memory until the garbage collector ran.
+    """
 
     def __init__(
         self, members: Membership, changes: ConnectionChanges, explains_err_dep: bool, predicts_misses: bool
@@ -22,7 +26,7 @@ class _Routes:
         self._explains_err_dep = explains_err_dep
         self._predicts_misses = predicts_misses
         self.assumed: dict[Member, State] = {}
-        """The states that the draft depends on."""
+        """The members that the draft depends on, each with the state that it had when the draft was collected."""
 
     def assume_states(self, *members: Member) -> None:
         for member in members:
@@ -61,7 +65,10 @@ class BatchDraft:
         self.change_count = 0
         """The number of createConnection and breakConnection commands."""
         self.untried: set[Member] = set()
-        """The members that such a command would call before any put or get. A frozen one would make it fail."""
+        """The members whose connections change before any put or get of the batch has shown that they respond.
+
+        Run alone, such a change would fail if the member is frozen, so the master pings them before the batch.
+        """
 
     @property
     def is_outdated(self) -> bool:

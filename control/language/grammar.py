@@ -176,7 +176,7 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     word, *arguments = _SEPARATOR.split(line, maxsplit=3)  # a third argument is the rest of the line
     name = _command_name(word, allowed)
     syntax = _PROGRAM_COMMANDS[name]
-    if len(syntax.words) > 3 and name in COMMANDS:  # then the last one is
+    if len(syntax.words) > 3 and name in COMMANDS:  # an added command, whose last argument is the rest of the line
         word, *arguments = _SEPARATOR.split(line, maxsplit=syntax.ids + len(data_field_names(name)))
     if not len(syntax.words) - syntax.optional <= len(arguments) <= len(syntax.words):
         raise CommandError(f"{name}: wrong number of arguments; usage: {usage(name)}")

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 import msgpack
 
-from base.formats.messages import (
-    Columns,
-    GetAnswer,
-    Reply,
-)
+from base.formats.messages import Columns, GetAnswer, Reply
 from node.protocol.batches.messages import ANSWER_BYTES
 from node.protocol.session import Session
 

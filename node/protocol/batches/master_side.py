@@ -8,14 +8,7 @@ from typing import Literal, NamedTuple, Protocol
 
 import msgpack
 
-from base.formats.messages import (
-    GetAnswer,
-    Missing,
-    OperationSuccess,
-    ServerLoss,
-    Stored,
-    outcome_of,
-)
+from base.formats.messages import GetAnswer, Missing, OperationSuccess, ServerLoss, Stored, outcome_of
 from base.formats.output import answer_line
 from node.protocol.batches.messages import END, Turn, WireSubBatch
 
@@ -117,7 +110,7 @@ class Batch:
         self.timestamps = range(0)
         """The timestamps of the commands, once the batch has started."""
         self._gets: list[tuple[int, bytes]] = []  # (client, key) of each get, in script order
-        self._can_miss: list[int] = []  # the positions of some gets
+        self._can_miss: list[int] = []  # the positions of the gets whose clients have another server to ask
         self._batch_id = 0
 
     @property
@@ -175,7 +168,10 @@ class Batch:
             calls.send(client, batch_id, tuple(_pack(sub_batch, turn, first_timestamp) for sub_batch, turn in own))
 
     def _turns(self) -> list[Turn]:
-        """Return the turn of each sub-batch. Without moves, nobody needs an early reply, so a server decides once."""
+        """Return the turn of each sub-batch. It lets its server decide up to where that server's next sub-batch starts.
+
+        Without moves, no client needs an early reply. All turns but a server's last then end at 0, so it decides once.
+        """
         counts = Counter(sub_batch.server for sub_batch in self._sub_batches)
         until = dict.fromkeys(self.servers, END)
         turns: list[Turn] = []

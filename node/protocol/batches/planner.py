@@ -2,8 +2,8 @@
 
 A discard only costs time, and a shorter batch is always correct, so nothing here can change a result.
 
-- If gets *missed* (see __init__.py), exactly those run alone, and the lines between them form batches. Shrinking
-  the batch instead would make rare fail-overs several times slower.
+- If gets *missed*, and so must fail over to another server, exactly those run alone. The lines between them form
+  batches. Shrinking the batch instead would make rare fail-overs several times slower.
 - After any other discard, batches shrink to a quarter. Each full batch that commits lets them grow by a quarter.
 - If even the smallest batch is discarded, its lines run alone, which reports the error of each.
 

@@ -5,10 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from operator import attrgetter
 
-from base.formats.messages import (
-    Operation,
-    Reply,
-)
+from base.formats.messages import Operation, Reply
 from model import Decision
 from node.protocol.batches.messages import END, Turn
 
@@ -31,8 +28,8 @@ class ServerBatch:
         self.is_logged = False
         self.closed = False
         """Whether the batch has been logged or aborted. A closed batch accepts no more sub-batches."""
-        self._turns: dict[int, int] = {}  # of the sub-batches that have overtaken an earlier one
-        self._next_turn = 0
+        self._next_number = 0  # of the first sub-batch that is still missing
+        self._early_turns: dict[int, int] = {}  # number -> until, for the sub-batches that have overtaken it
         self._until = 0  # all operations below this timestamp have arrived
         self._undecided: list[Operation] = []
         self._partial_replies: dict[int, Reply] = {}  # by session
@@ -48,11 +45,12 @@ class ServerBatch:
         self.replies.pop(session, None)
         self.has_puts = self.has_puts or any(operation.value is not None for operation in operations)
         self._undecided += operations
-        self._turns[turn[0]] = turn[1]
+        number, until = turn
+        self._early_turns[number] = until
         before = self._until
-        while self._next_turn in self._turns:
-            self._until = self._turns.pop(self._next_turn)
-            self._next_turn += 1
+        while self._next_number in self._early_turns:
+            self._until = self._early_turns.pop(self._next_number)
+            self._next_number += 1
         return self._until > before
 
     def take_ready(self) -> list[Operation]:
