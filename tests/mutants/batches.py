@@ -156,14 +156,14 @@ MUTANTS = [
     Mutant(
         "a failed server keeps a discarded batch",
         "node/protocol/batches/master_side.py",
-        "for server in (*losses, *unconfirmed):",
+        "for server in dead:",
         "for server in unconfirmed:",
         violates("which nobody has written"),
     ),
     Mutant(
         "a server that fails to discard keeps the batch",
         "node/protocol/batches/master_side.py",
-        "for server in (*losses, *unconfirmed):",
+        "for server in dead:",
         "for server in losses:",
         violates("which nobody has written"),
     ),
@@ -245,7 +245,7 @@ MUTANTS = [
     Mutant(
         "a server waits for all stays",
         "node/protocol/batches/master_side.py",
-        "self.timestamps[positions[0]] if has_moves else 0",
+        "self.timestamps[positions[0]] if self.has_moves else 0",
         "0",
         violates("a batch has deadlocked"),
     ),
