@@ -177,8 +177,18 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPai
     return CommandPair.from_parent(parent, path=file_path) if is_pair else None
 
 
+LOGIC = (
+    *("test_model.py", "test_router.py", "test_vector_clock.py", "node/protocol", "base/formats/test_messages.py"),
+    *("checking/simulator/test_exhaustive.py", "checking/simulator/test_measurements.py"),
+    "control/language/test_grammar.py",
+)
+"""Tests without files, sockets or processes. CI runs them once per version of Python, not in every environment."""
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Don't even import a module whose tests are all long, unless --all is given. Each worker would have to."""
+    if config.option.skip_logic and collection_path.resolve() in [TESTS / name for name in LOGIC]:
+        return True
     if config.option.all or not collection_path.match("test_*.py"):
         return None
     return bool(re.search(r"^pytestmark = \[?pytest\.mark\.long", collection_path.read_text(), re.MULTILINE)) or None
@@ -210,6 +220,7 @@ def pytest_collection_finish() -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--all", action="store_true", help="run the long tests too")
+    parser.addoption("--skip-logic", action="store_true", help="leave out the tests of pure logic")
     parser.addoption("--fail-on-skip", action="store_true", help="fail tests whose dependencies are missing")
     parser.addoption("--seeds", type=int, default=SEARCHES["seeds"], help="number of random scripts per test")
     parser.addoption("--schedules", type=int, default=SEARCHES["schedules"], help="number of simulated schedules")
