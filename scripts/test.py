@@ -34,8 +34,8 @@ from base.system.display import listed, printable
 from base.system.foreground import is_in_foreground
 from control.output_paths import OutputError
 from tools.cli.shared import at_least, between, make_parser, run_main
+from tools.grading.bug_search.descriptions import describe, summarize
 from tools.grading.bug_search.replay import with_header
-from tools.grading.bug_search.report import describe, summarize
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.saving import check_folder, save
 from tools.grading.bug_search.search import BugSearch, CannotRunError, Finding

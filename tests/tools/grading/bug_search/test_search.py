@@ -12,7 +12,7 @@ import pytest
 from submissions import variants
 
 from base.system.process_table import HAS_PROC
-from tools.grading.bug_search.report import describe
+from tools.grading.bug_search.descriptions import describe
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission
