@@ -1,8 +1,8 @@
 """The one way to write an output file.
 
 A regular file is written as a draft beside it and then renamed, so a write that fails or is killed leaves the earlier
-file. The draft takes that file's mode and group. A file that can't be replaced like this, such as a mount point, is
-overwritten in place. Everything else is a stream, and is simply written to.
+file. The draft takes that file's owner, group and permissions. If it can't, or if the file is a mount point or has a
+hard link, the file is overwritten in place. Everything else is a stream, and is simply written to.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import select
 import shutil
 import signal
 import stat
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -24,7 +25,7 @@ from base.system.files import write_all
 AnyPath = str | os.PathLike[str]
 
 _IRREPLACEABLE = (errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EROFS, errno.EPERM, errno.EINVAL, errno.ENOTSUP)
-"""How a replacement fails for a mount point, in a folder that we can't change, or for a group that we can't give."""
+"""How a replacement fails for a mount point, in a folder that we can't change, or for another user's file."""
 
 
 def write_file(path: AnyPath, data: bytes, *, append: bool = False) -> None:
@@ -92,38 +93,52 @@ def _write_regular(target: Path, data: bytes) -> None:
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
     try:
         if not os.path.lexists(target):
-            _replace(target, data, None)
+            _write_and_rename(target, data, is_new=True)
             return
         with target.open("r+b", buffering=0) as file:  # fails for a file that is write-protected
-            try:
-                _replace(target, data, os.fstat(file.fileno()))
-            except OSError as error:
-                if error.errno not in _IRREPLACEABLE:
-                    raise
+            if os.fstat(file.fileno()).st_nlink > 1 or not _try_to_replace(target, data):
                 _overwrite(file.fileno(), data, file.readall())
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def _replace(target: Path, data: bytes, earlier: os.stat_result | None) -> None:
+def _try_to_replace(target: Path, data: bytes) -> bool:
+    """Return False, and change nothing, if a new file can't take the place of the *target*."""
+    try:
+        _write_and_rename(target, data, is_new=False)
+    except OSError as error:
+        if error.errno in _IRREPLACEABLE:
+            return False
+        raise
+    return True
+
+
+def _write_and_rename(target: Path, data: bytes, *, is_new: bool) -> None:
     draft = target.with_name(f".daadkvs-{os.urandom(6).hex()}.tmp")
-    fd = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if earlier else 0o666)
+    fd = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666 if is_new else 0o600)
     try:
         with open(fd, "wb", buffering=0):
-            if earlier:
-                if os.fstat(fd).st_gid != earlier.st_gid:
-                    os.fchown(fd, -1, earlier.st_gid)
-                shutil.copystat(target, draft)  # on Linux, also the access control list
-                os.utime(fd)
-                with suppress(OSError):  # only root can give a file away
-                    os.fchown(fd, earlier.st_uid, -1)
+            if not is_new:
+                _copy_permissions(target, draft, fd)
             write_all(fd, data, 0)
-            if earlier:
+            if not is_new:
                 os.fsync(fd)  # or a power failure could leave neither version
         draft.replace(target)
     except BaseException:
         draft.unlink(missing_ok=True)
         raise
+
+
+def _copy_permissions(target: Path, draft: Path, fd: int) -> None:
+    """Give a draft, open as *fd*, the owner, group and mode of the *target*, and on Linux its access control list."""
+    wanted, current = target.stat(), os.fstat(fd)
+    if (wanted.st_uid, wanted.st_gid) != (current.st_uid, current.st_gid):
+        os.fchown(fd, wanted.st_uid, wanted.st_gid)
+    if sys.platform == "linux":
+        with suppress(OSError):  # The draft has a list only if its folder has a default one.
+            os.removexattr(fd, "system.posix_acl_access")
+    shutil.copystat(target, draft)
+    os.utime(fd)
 
 
 def _overwrite(fd: int, data: bytes, earlier: bytes) -> None:

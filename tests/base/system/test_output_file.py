@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import stat
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -57,6 +58,32 @@ def test_link_mode_and_group_are_kept(file: Path) -> None:
     assert (link.is_symlink(), file.read_bytes(), stat.S_IMODE(after.st_mode)) == (True, b"new", 0o660)
     assert (after.st_uid, after.st_gid) == (before.st_uid, before.st_gid) and after.st_mtime > 0
     assert signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, ())
+
+
+def test_hard_link_is_kept(file: Path) -> None:
+    (other := file.with_name("other")).hardlink_to(file)
+    assert errors_of(writer(file, 100, 50)) and other.read_bytes() == EARLIER
+    write_file(file, b"new")
+    assert other.read_bytes() == b"new" and other.samefile(file)
+
+
+def acl(reader: int) -> bytes:
+    """Encode the list that lets one more user read, as Linux stores it."""
+    entries = [(1, 6, -1), (2, 4, reader), (4, 4, -1), (16, 4, -1), (32, 0, -1)]
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+@pytest.mark.parametrize("has_own", [False, True])
+def test_access_control_list_is_kept(file: Path, has_own: bool) -> None:
+    try:
+        os.setxattr(file.parent, "system.posix_acl_default", acl(4321))
+        if has_own:
+            os.setxattr(file, "system.posix_acl_access", acl(1234))
+    except (AttributeError, OSError):
+        pytest.skip("not applicable: this file system has no access control lists of Linux")
+    before = {name: os.getxattr(file, name) for name in os.listxattr(file)}
+    write_file(file, b"new")
+    assert {name: os.getxattr(file, name) for name in os.listxattr(file)} == before and file.read_bytes() == b"new"
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="not applicable: root may write everywhere")
