@@ -272,7 +272,6 @@ TOPICS = {
 TOPIC_ALIASES = {
     "ERR_DEP": "guarantees",
     "ERR_KEY": "guarantees",
-    "gossip": "links",
     "partition": "links",
     "clock": "clocks",
     "vector": "clocks",

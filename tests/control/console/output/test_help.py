@@ -10,7 +10,7 @@ from support.terminal import Terminal, both_terminals
 from support.transcripts import TRANSCRIPTS
 
 from base.formats.commands import COMMAND_NAMES
-from control.console.output.help import PAGES, TOPICS
+from control.console.output.help import PAGES, TOPIC_ALIASES, TOPICS
 from control.language import grammar
 from scripts.dev.driver import run
 
@@ -25,6 +25,11 @@ def test_index(tmp_path: Path, term: str) -> None:
             assert word in shown
         assert terminal.do("help put")[0] == "put clientId key value"
         assert terminal.do("help status")[0] == "status"
+
+
+def test_no_topic_hides_a_command() -> None:
+    words = [word.lower() for word in (*grammar.ALL_COMMANDS, *TOPICS, *TOPIC_ALIASES)]
+    assert len(words) == len({*words})
 
 
 def test_pages_and_cross_references() -> None:
@@ -88,7 +93,6 @@ def test_pages_and_topics(tmp_path: Path, term: str) -> None:
             assert terminal.do(f"help {answer}") == terminal.do("help guarantees")
         assert terminal.do("help printstore") == terminal.do("help printStore")
         assert "gossip" in "\n".join(terminal.do("help links"))
-        assert terminal.do("help gossip") == terminal.do("help links")
         assert "Only puts tick" in " ".join(" ".join(terminal.do("help clocks")).split())
         assert terminal.do("help vector") == terminal.do("help concurrent") == terminal.do("help clocks")
 
