@@ -54,7 +54,7 @@ class Outcomes(NamedTuple):
     at_least: int
     """A lower bound on the number of outputs, which is exact if `is_complete`."""
     lines: list[LineAnswers]
-    """The possible answers of each get and printStore, if no server crashes."""
+    """The possible answers of each get and printStore, in the runs in which it doesn't fail."""
     errors: dict[int, str]
     """Line number -> error message, if no server crashes."""
     is_exact: bool
@@ -105,8 +105,12 @@ def outcomes(
     lines = first.lines()
     is_complete = True
     at_least = 2 if any(answers.depends for answers in lines) else 1
-    for dead in possible_deaths(script, deaths):
-        scenario = Scenario(script, dead, gossip) if dead else first
+    untried = possible_deaths(script, deaths)
+    for dead in untried:
+        scenario = first
+        if dead:
+            scenario = Scenario(script, dead, gossip)
+            lines = _merge_lines(lines, scenario.lines())
         result = find_outputs(scenario, limit, steps)
         for stdout, state in result.outputs.items():
             found.setdefault(stdout, Outcome(stdout, scenario, dead, state.schedule))
@@ -114,6 +118,8 @@ def outcomes(
         at_least = max(at_least, result.at_least, len(found))
         if not is_complete and at_least > 1:
             break
+    if next(untried, None):
+        lines = [answers._replace(is_complete=False) for answers in lines]
     return Outcomes(
         [outcome._replace(is_example=not is_complete) for outcome in found.values()][:limit],
         is_complete,
@@ -125,3 +131,11 @@ def outcomes(
         deaths,
         gossip,
     )
+
+
+def _merge_lines(known: list[LineAnswers], new: list[LineAnswers]) -> list[LineAnswers]:
+    """Combine the answers of two scenarios. A line that fails in one has only the answers of the other."""
+    merged = {answers.line: answers for answers in known}
+    for answers in new:
+        merged[answers.line] = merged.get(answers.line, answers).union(answers)
+    return [merged[line] for line in sorted(merged)]

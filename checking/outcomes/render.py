@@ -74,11 +74,18 @@ def text(found: Outcomes, shown: int) -> Iterator[str]:
 
 
 def _other_outputs(found: Outcomes, shown: int) -> str:
-    """Count the outputs after the first *shown*, including those that the search has not listed."""
-    rest = found.at_least - min(shown, len(found.outcomes))
+    """Count the outputs after the first *shown*, including unlisted ones, and name the options that show them."""
+    listed = len(found.outcomes)
+    rest = found.at_least - min(shown, listed)
+    advice = (
+        f" To see all {listed} listed outputs, add --schedules {listed}; --script N prints the script for output N."
+    )
+    if listed <= shown:
+        advice = ""
     if found.is_complete:
-        return f"… and {more(rest)}" if rest else ""
-    return f"… and at least {more(rest)}" if rest else "… and maybe others"
+        return f"… and {more(rest)}.{advice}" if rest else ""
+    count = f"at least {more(rest)}" if rest else "maybe others"
+    return f"… and {count}.{advice} A higher --limit may list more."
 
 
 def line_text(answers: LineAnswers) -> str:
@@ -207,7 +214,7 @@ def _exchange_to_dict(plan: Plan, exchange: ScheduledExchange) -> dict[str, Any]
 def page(found: Outcomes, shown: int, title: str) -> str:
     """Render a self-contained HTML page with the script, each line's possible answers, and the schedules."""
     script = [_decoded(line) for line in clean(found.script).split(b"\n")[:-1]]
-    fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown), "crashes": found.deaths}
+    fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown)}
     fields["bytes"] = [line.decode("latin-1") for line in original_lines(found)]
     data = json.dumps(fields, ensure_ascii=True, separators=(",", ":")).replace("<", "\\u003c")
     summary = html.escape(qualified_heading(found))

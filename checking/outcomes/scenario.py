@@ -45,6 +45,15 @@ class LineAnswers(NamedTuple):
         """Whether the line has several possible outputs, or the search could not rule that out."""
         return self.depends or not self.is_complete
 
+    def union(self, other: LineAnswers) -> LineAnswers:
+        """Add the answers that the same line has in another scenario. A key that one of them lacks can be omitted."""
+        ours, theirs = dict(self.keys), dict(other.keys)
+        keys = []
+        for key in sorted(ours | theirs):
+            answers = ours.get(key, (None,)) + theirs.get(key, (None,))
+            keys.append((key, tuple(dict.fromkeys(answers))))
+        return self._replace(keys=tuple(keys), is_complete=self.is_complete and other.is_complete)
+
 
 Answers = dict[int, dict[bytes, set[int]]]
 """Line number -> key -> the possible versions (0 for none), or BEHIND."""

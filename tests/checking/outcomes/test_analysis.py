@@ -16,7 +16,7 @@ from random import Random
 import pytest
 from support.brute_force_outcomes import TooManyStatesError, every_output, shift_ids, tiny_script
 
-from checking.outcomes.analysis import outcomes
+from checking.outcomes.analysis import Outcomes, outcomes
 from checking.outcomes.render import schedule_of, text
 from checking.outcomes.schedules import play
 from scripts.dev.driver import ROOT, MasterProcess, run
@@ -145,6 +145,31 @@ def test_brute_force_with_a_crash(pytestconfig: pytest.Config) -> None:
     count = 2 * pytestconfig.getoption("--seeds")
     several = sum(compare(f"death {seed}", deaths=1, gossip_rate=seed % 2 / 3) for seed in range(count))
     assert several > count // 4
+
+
+@pytest.mark.parametrize("limit", [1, 1000])
+def test_answers_of_lines_include_crashes(limit: int) -> None:
+    """Complete answers are those of all outputs. Incomplete ones include those of the listed outputs."""
+    for seed in range(20):
+        script = tiny_script(Random(seed), seed % 2 / 3).encode()
+        found = outcomes(script, limit=limit, deaths=1)
+        everything = found if found.is_complete else outcomes(script, deaths=1)
+        listed, possible = printed_by_line(found), printed_by_line(everything)
+        for line in found.lines:
+            assert line.is_complete or not found.is_complete
+            for key, values in line.keys:
+                assert {printed.get(key) for printed in listed.get(line.line, [])} <= {*values}, (seed, line)
+                if line.is_complete:
+                    assert {printed.get(key) for printed in possible[line.line]} == {*values}, (seed, line)
+
+
+def printed_by_line(found: Outcomes) -> dict[int, list[dict[bytes, bytes]]]:
+    """Return the keys and values that each line prints, in the run of each listed output."""
+    printed: dict[int, list[dict[bytes, bytes]]] = {}
+    for outcome in found.outcomes:
+        for line, rows in outcome.scenario.run(outcome.exchanges):
+            printed.setdefault(line, []).append(dict(row.rstrip().split(b":", 1) for row in rows))
+    return printed
 
 
 def test_crash_just_before_stabilize() -> None:

@@ -141,7 +141,9 @@ MANY = PAIR + "".join(f"put 5 k{number} v\nget 6 k{number}\n" for number in rang
 @pytest.mark.parametrize(("limit", "rest"), [(16, "… and 14 more"), (3, "… and at least {} more")])
 def test_other_outputs_are_counted(limit: int, rest: str) -> None:
     found = outcomes(MANY.encode(), limit=limit)
-    assert [*text(found, 2)][-1] == rest.format(found.at_least - 2)
+    *_, last = text(found, 2)
+    assert last.startswith(rest.format(found.at_least - 2))
+    assert f"--schedules {len(found.outcomes)};" in last and ("--limit" in last) == (not found.is_complete)
 
 
 @pytest.mark.long
@@ -150,7 +152,8 @@ def test_page_says_what_it_leaves_out(chromium: Any, tmp_path: Path) -> None:
     path = tmp_path / "page.html"
     path.write_text(page(found, 20, "title"), "utf-8")
     with opened(chromium, path) as shown:
-        assert shown.inner_text("#outputs p") == f"… and at least {found.at_least - len(found.outcomes)} more"
+        rest = found.at_least - len(found.outcomes)
+        assert shown.inner_text("#outputs p") == f"… and at least {rest} more. A higher --limit may list more."
         assert "may be impossible" in shown.inner_text("#summary")
         assert "JavaScript" not in shown.inner_text("body")
     with chromium.new_context(java_script_enabled=False) as context:
@@ -178,7 +181,6 @@ def test_page_shows_only_the_selected_output(chromium: Any, tmp_path: Path) -> N
     crashed = next(outcome for outcome in found.outcomes if not outcome.stdout and 7 not in outcome.plan.errors)
     (path := tmp_path / "page.html").write_text(page(found, 20, "title"), "utf-8")
     with opened(chromium, path) as shown:
-        assert "if no server crashes" in shown.inner_text("[aria-pressed=true]")
         assert "already running" in shown.inner_text("tr:has-text('joinServer 1') >> nth=-1")
         shown.click(f"button:has-text('output {found.outcomes.index(crashed) + 1}')")
         assert crashed.plan.errors[6] in shown.inner_text("tr:has-text('get 6 k')")
