@@ -13,7 +13,7 @@ larger one wins, and 0 means no value. A server's version never decreases, and f
 The history provides only bounds. A *lower bound* says that a server held at least some version from some time on,
 because it stored or returned that version. An *upper bound* says that it held at most some version until some time.
 Stabilize spreads both across a partition: afterwards every server has the largest lower bound, and beforehand none
-exceeded the smallest upper bound. The command `gossip` does the same in one direction. Both are *transfers*.
+exceeded the smallest upper bound. The command `gossip` does the same in one direction. Both are *replications*.
 
 A version v observed at a server must have arrived along a path of servers, each of which held exactly v when it sent
 it. A server can hold v between its last upper bound below v and its first lower bound above v, and a message can arrive
@@ -32,7 +32,7 @@ import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
-from checking.history.timeline import FOREVER, Flow, LinkIntervals, Timeline, Transfer
+from checking.history.timeline import FOREVER, Flow, LinkIntervals, ReplicationEvent, Timeline
 
 
 class ContradictionError(Exception):
@@ -182,7 +182,7 @@ Steps = tuple[list[int], list[int]]
 
 
 class KeyConstraints:
-    """The bounds on a key at every server, propagated by each transfer."""
+    """The bounds on a key at every server, propagated by each replication."""
 
     def __init__(
         self,
@@ -196,11 +196,11 @@ class KeyConstraints:
         self.timeline = timeline
         self.log = log
         self.neighbours = timeline.neighbours if neighbours is None else neighbours
-        self.transfers = transfers_of(timeline, log)
-        self._ticks = [transfer.time for transfer in self.transfers]
+        self.replications = replications_of(timeline, log)
+        self._ticks = [replication.time for replication in self.replications]
         self._observed_upper = upper
-        self.lower = self._propagate_lower(lower) if self.transfers else lower
-        self.upper = self._propagate_upper(upper) if self.transfers else upper
+        self.lower = self._propagate_lower(lower) if self.replications else lower
+        self.upper = self._propagate_upper(upper) if self.replications else upper
 
     @classmethod
     def of(cls, timeline: Timeline, log: KeyLog) -> KeyConstraints:
@@ -230,7 +230,7 @@ class KeyConstraints:
             positions[server] = position
             return out[-1] if out else 0
 
-        for time, flows in self.transfers:
+        for time, flows in self.replications:
             for sources, targets in flows:
                 held = {server: advance(server, time) for server in sources | targets}
                 largest = max(held.values())
@@ -259,7 +259,7 @@ class KeyConstraints:
             positions[server] = position
             return out[-1] if out else FOREVER
 
-        for time, flows in reversed(self.transfers):
+        for time, flows in reversed(self.replications):
             for sources, targets in flows:
                 held = {server: go_back(server, time) for server in sources | targets}
                 smallest = min(held.values())
@@ -355,12 +355,12 @@ class KeyConstraints:
                     frontier += [(other, tick) for other in flow.sources]
 
     def _flows(self, after: int, until: int) -> Iterator[tuple[int, Flow]]:
-        """Yield (time, flow) for each transfer in (*after*, *until*].
+        """Yield (time, flow) for each replication in (*after*, *until*].
 
-        Scanning all transfers for every version would take quadratic time.
+        Scanning all replications for every version would take quadratic time.
         """
         for position in range(bisect_right(self._ticks, after), bisect_right(self._ticks, until)):
-            for flow in self.transfers[position].flows:
+            for flow in self.replications[position].flows:
                 yield self._ticks[position], flow
 
 
@@ -377,21 +377,21 @@ class Arrivals:
         """The (server, time) of an observation that precedes the earliest possible arrival."""
 
 
-def transfers_of(timeline: Timeline, log: KeyLog) -> list[Transfer]:
-    """Return the transfers that may have moved the key, omitting repeats with no event in between."""
+def replications_of(timeline: Timeline, log: KeyLog) -> list[ReplicationEvent]:
+    """Return the replications that may have moved the key, omitting repeats with no event in between."""
     begins = [bounds.lower_times[0] for bounds in log.bounds.values() if bounds.lower_times]
     begins += [time for found in log.uncertain_puts.values() for _, time, _ in found]
     since = log.base_time if log.earlier or log.base else min(begins, default=FOREVER) - 1
-    position = bisect_right(timeline.transfers, since, key=lambda transfer: transfer.time)
-    if position == len(timeline.transfers):
+    position = bisect_right(timeline.replications, since, key=lambda replication: replication.time)
+    if position == len(timeline.replications):
         return []
     ticks = sorted({time for bounds in log.bounds.values() for time in (*bounds.lower_times, *bounds.upper_times)})
-    found: list[Transfer] = []
-    for transfer in timeline.transfers[position:]:
-        if transfer.flows:
-            if found and found[-1].flows is transfer.flows:
+    found: list[ReplicationEvent] = []
+    for replication in timeline.replications[position:]:
+        if replication.flows:
+            if found and found[-1].flows is replication.flows:
                 between = bisect_right(ticks, found[-1].time)
-                if between == len(ticks) or ticks[between] > transfer.time:
+                if between == len(ticks) or ticks[between] > replication.time:
                     continue
-            found.append(transfer)
+            found.append(replication)
     return found

@@ -23,7 +23,7 @@ def verify_key(timeline: Timeline, log: KeyLog) -> None:
     """
     if not log.bounds:
         return  # puts alone contradict nothing
-    if not log.observations and (not timeline.transfers or timeline.transfers[-1].time <= log.base_time):
+    if not log.observations and (not timeline.replications or timeline.replications[-1].time <= log.base_time):
         return
     try:
         solve(KeyConstraints.of(timeline, log), MAX_STATES)

@@ -165,7 +165,7 @@ class _Events:
         self._constraints = constraints
         self._position = position
         self._puts = {time: (position[server], version) for version, (server, time) in constraints.log.puts.items()}
-        self._flows = dict(constraints.transfers)
+        self._flows = dict(constraints.replications)
 
     def apply(self, before: Held, now: int) -> Iterator[Held]:
         """Yield the versions after the events at *now*, or nothing if they would violate a bound."""
@@ -195,7 +195,7 @@ def _ticks(constraints: KeyConstraints) -> Iterator[int]:
     """Yield every time at which something happened to the key or to a link."""
     for steps in (*constraints.lower.values(), *constraints.upper.values()):
         yield from steps[0]
-    yield from (transfer.time for transfer in constraints.transfers)
+    yield from (replication.time for replication in constraints.replications)
     yield from constraints.timeline.first_starts.values()
     for others in constraints.neighbours.values():
         for links in others.values():

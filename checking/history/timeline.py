@@ -55,7 +55,7 @@ class Flow(NamedTuple):
     targets: frozenset[int]
 
 
-class Transfer(NamedTuple):
+class ReplicationEvent(NamedTuple):
     """A completed stabilize or gossip command."""
 
     time: int
@@ -70,7 +70,7 @@ class Timeline:
         """Start with no servers. *gossips* says whether links carry updates outside stabilize."""
         self.first_starts: dict[int, int] = {}
         self.running: set[int] = set()
-        self.transfers: list[Transfer] = []
+        self.replications: list[ReplicationEvent] = []
         self.neighbours: dict[int, dict[int, LinkIntervals]] = {}
         """The links that may carry updates outside stabilize. With gossip off, only `burst` adds any."""
         self.gossips = gossips
@@ -144,11 +144,11 @@ class Timeline:
 
     def stabilize(self, time: int) -> None:
         """Record a completed stabilize."""
-        self.transfers.append(Transfer(time, self._flows_in_partitions()))
+        self.replications.append(ReplicationEvent(time, self._flows_in_partitions()))
 
     def pull(self, source: int, target: int, time: int) -> None:
         """Record a completed gossip command."""
-        self.transfers.append(Transfer(time, [Flow(frozenset({source}), frozenset({target}))]))
+        self.replications.append(ReplicationEvent(time, [Flow(frozenset({source}), frozenset({target}))]))
 
     def is_connected(self) -> bool:
         """Return whether all servers ever started are running and form one partition."""

@@ -2,7 +2,7 @@
 
 search.py's argument for one path per answer holds for these too, but most of its rules for dropping paths don't, since
 they rely on delays. One rule remains. Postponing an exchange makes no server know more, until it passes a put, a
-transfer, a broken link or another exchange. So only the instants just before those are tried.
+stabilize, a `gossip` command, a broken link or another exchange. So only the instants just before those are tried.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class InstantPathFinder(Generic[Result]):
         """Return the instants worth trying between two times, in order."""
         plan = self._projection.plan
         events = [end, *self._projection.put_times(start, end), *self._network.breaks(start, end)]
-        first, last = (bisect_left(plan.transfers, time, key=attrgetter("time")) for time in (start, end))
-        events += [step.time for step in plan.transfers[first:last]]
+        first, last = (bisect_left(plan.replications, time, key=attrgetter("time")) for time in (start, end))
+        events += [step.time for step in plan.replications[first:last]]
         instants = {between_commands(plan, time - 1) for time in events} | self._before_exchanges
         return sorted(instant for instant in instants if start < instant < end)

@@ -5,14 +5,14 @@ Theory of operation
 In an exchange, a server merges everything that a neighbour held at one instant, for all keys at once. The reply may
 arrive late, or twice, as long as the link stays up. An *exchange* is therefore a pair of times within one interval of a
 link: when the source sends its state, and when the target receives it. A server's *knowledge* is a set of puts: those
-that it accepted, and those that exchanges and transfers delivered. For each key it holds the latest of them.
+that it accepted, and those that exchanges and *replications* (stabilize and the command `gossip`) delivered. For each
+key it holds the latest of them.
 
 A set of puts is a bit mask in which later puts have higher bits. Union is "or", and the winning version of a key is the
 highest bit among that key's puts. A *version* is the number of a put, or 0 for none.
 
 The search builds a `Knowledge` for every schedule that it tries, so that must be cheap however long the script is. It
-therefore has layers: a server's own puts, what the *transfers* add to those
-(stabilize and the command `gossip`), and what the exchanges add.
+therefore has layers: a server's own puts, what the replications add to those, and what the exchanges add.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from itertools import compress
 from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
-from checking.outcomes.plan import GAP, Plan, Pull, Put, Stabilize, Transfer
+from checking.outcomes.plan import GAP, Plan, Pull, Put, ReplicationStep, Stabilize
 
 T = TypeVar("T")
 
@@ -77,13 +77,13 @@ class _OwnKnowledge(NamedTuple):
 
 
 class Knowledge:
-    """What each server knows at each time, if some transfers and exchanges are added to a *lower* layer."""
+    """What each server knows at each time, if some replication *steps* and exchanges are added to a *lower* layer."""
 
-    def __init__(self, lower: Knowledge | _OwnKnowledge, transfers: Iterable[Transfer], exchanges: Chain) -> None:
+    def __init__(self, lower: Knowledge | _OwnKnowledge, steps: Iterable[ReplicationStep], exchanges: Chain) -> None:
         self._lower = lower
         self._times: dict[int, list[int]] = {}
         self._sets: dict[int, list[int]] = {}
-        points: list[tuple[int, int, Transfer | ScheduledExchange]] = [(one.time, -1, one) for one in transfers]
+        points: list[tuple[int, int, ReplicationStep | ScheduledExchange]] = [(step.time, -1, step) for step in steps]
         for number, exchange in enumerate(exchanges):
             points += [(exchange.sent, 2 * number, exchange), (exchange.received, 2 * number + 1, exchange)]
         self.size = len(points)
@@ -192,20 +192,20 @@ class Projection:
         """Return what the servers know up to *time*, given the exchanges of that time's epoch."""
         epoch = self.epoch_at(time)
         if (baseline := self._baselines.get(epoch.start)) is None:
-            baseline = Knowledge(_OwnKnowledge(self, epoch), self._transfers(epoch.start, epoch.end), ())
+            baseline = Knowledge(_OwnKnowledge(self, epoch), self._replications(epoch.start, epoch.end), ())
             self._baselines[epoch.start] = baseline
         if not exchanges:
             return baseline
         first = min(exchange.received for exchange in exchanges)
-        return Knowledge(baseline, self._transfers(first, time), exchanges)
+        return Knowledge(baseline, self._replications(first, time), exchanges)
 
     def knowledge_of_run(self, schedule: Chain) -> Knowledge:
         """Return what the servers know at any time of the script, given all exchanges."""
-        return Knowledge(_OwnKnowledge(self, self.epoch_at(0)), self.plan.transfers, schedule)
+        return Knowledge(_OwnKnowledge(self, self.epoch_at(0)), self.plan.replications, schedule)
 
-    def _transfers(self, start: int, end: float) -> Sequence[Transfer]:
-        """Return the transfers that lie strictly between two times."""
-        steps = self.plan.transfers
+    def _replications(self, start: int, end: float) -> Sequence[ReplicationStep]:
+        """Return the replications that lie strictly between two times."""
+        steps = self.plan.replications
         return steps[bisect_right(steps, start, key=_time) : bisect_left(steps, end, key=_time)]
 
     # -- sets of puts --------------------------------------------------------------------------------------

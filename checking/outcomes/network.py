@@ -23,7 +23,7 @@ class Network:
             for server, neighbours in plan.links.items()
         }
         self.servers = plan.servers
-        self._stabilizes = [step.time for step in plan.transfers if isinstance(step, Stabilize)]
+        self._stabilizes = [step.time for step in plan.replications if isinstance(step, Stabilize)]
         self._breaks = sorted({one.end for links in self.links.values() for link in links.values() for one in link})
         self.onward_relays = cache(self._find_onward_relays)
 

@@ -48,7 +48,7 @@ from checking.outcomes.instant_paths import InstantPathFinder, serialize_times
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Projection, after_newest, normalize_times
 from checking.outcomes.network import Network
 from checking.outcomes.paths import PathFinder
-from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Transfer
+from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, ReplicationStep
 
 BEHIND = -1
 """The answer ERR_DEP. Other answers are the number of a put, or 0 for ERR_KEY."""
@@ -182,8 +182,8 @@ class OutcomeSearch:
             return (step.client, step.key) in self._sessions
         return self._projection.epoch_at(step.time).start == step.time
 
-    def advance(self, state: SearchState, step: Put | Transfer) -> SearchState:
-        """Return the state after a put or a transfer."""
+    def advance(self, state: SearchState, step: Put | ReplicationStep) -> SearchState:
+        """Return the state after a put, a stabilize or a gossip command."""
         if not self.tracks(step):
             return state
         if isinstance(step, Put):

@@ -16,7 +16,7 @@ MUTANTS = [
     Mutant(
         "checker: stabilize does not propagate upper bounds",
         "checking/history/propagation.py",
-        "self.upper = self._propagate_upper(upper) if self.transfers else upper",
+        "self.upper = self._propagate_upper(upper) if self.replications else upper",
         "self.upper = upper",
         fails(
             "checking/history/test_propagation.py::test_relay_takes_part_in_stabilize",
@@ -26,7 +26,7 @@ MUTANTS = [
     Mutant(
         "checker: stabilize does not propagate lower bounds",
         "checking/history/propagation.py",
-        "self.lower = self._propagate_lower(lower) if self.transfers else lower",
+        "self.lower = self._propagate_lower(lower) if self.replications else lower",
         "self.lower = lower",
         fails(
             "checking/history/test_checker.py::test_agrees_on_puzzles",
