@@ -22,36 +22,32 @@ import argparse
 import random
 import shlex
 import signal
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NamedTuple
 
 from base.system.display import listed, printable
-from base.system.foreground import is_in_foreground
+from control.console import signals
 from control.output_paths import OutputError
 from tools.cli.shared import at_least, between, make_parser, run_main
-from tools.grading.bug_search.descriptions import describe, summarize
-from tools.grading.bug_search.replay import with_header
+from tools.grading.bug_search.report import SearchReport, hide_progress
 from tools.grading.bug_search.runner import TrialRunner
-from tools.grading.bug_search.saving import check_folder, save
-from tools.grading.bug_search.search import BugSearch, CannotRunError, Finding
+from tools.grading.bug_search.saving import check_folder
+from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import leftover_note
 from tools.grading.judging.expected import GUARANTEES_ADVICE
-from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.patterns import as_setting
 from tools.grading.judging.settings import CaseSettings, SettingError, SubmissionSettings
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
+from tools.grading.random_scripts import random_scripts
 from tools.grading.running import cmake
 from tools.grading.running.grader_failures import exit_message
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
-from tools.grading.short_scripts import short_scripts
 
 _STRICT = {
     "check": "outputs",
@@ -64,6 +60,8 @@ _STRICT = {
 
 _OUTPUT = Path("failures")
 
+_RANDOM_SECONDS = 60
+
 _BUILD_LINES = 20
 """How much of a failed build's output is shown."""
 
@@ -75,27 +73,6 @@ class _Setup(NamedTuple):
     rules: SubmissionSettings
 
 
-class _Saver:
-    """Saves failures in a folder, until that fails for the first time."""
-
-    def __init__(self, folder: Path, setup: _Setup) -> None:
-        self.paths: list[Path] = []
-        self.has_failed = False
-        self._folder = folder
-        self._setup = setup
-
-    def save(self, finding: Finding, name: str = "") -> tuple[Finding, Path | None]:
-        """Return the finding with the line numbers of its file, and that file if it could be written."""
-        finding = with_header(finding, self._setup.cases, self._setup.settings)
-        if not self.has_failed:
-            try:
-                self.paths.append(save(finding, self._folder, name))
-            except OSError as error:
-                _fail(f"{error.filename or self._folder}: {error.strerror}")
-                self.has_failed = True
-        return finding, None if self.has_failed else self.paths[-1]
-
-
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 for an error."""
     options = _parser(prog).parse_intermixed_args(argv)
@@ -104,23 +81,12 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
         from setproctitle import setproctitle
 
         setproctitle("daadkvs test")  # Our arguments would match a Makefile's `pkill -f ./master`.
-    signal.signal(signal.SIGTERM, _terminate)
+    sys.unraisablehook = signals.unraisable
+    signals.install(signal.SIG_IGN if signal.getsignal(signal.SIGINT) == signal.SIG_IGN else signals.stop)
     try:
         return _run(options)
-    except Exception as error:
-        return _fail(exit_message(error))
-
-
-def _run(options: argparse.Namespace) -> int:
-    try:
-        setup = _read_setup(options)
-        # A correct program needs no output folder, so the default may be in a read-only one.
-        if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
-            check_folder(options.output)
-        options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
-        with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
-            runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
-            search, interrupted = _search(options, setup, runner)
+    except signals.Stop as stop:  # before or after the search
+        return 128 + stop.signum
     except (SuiteError, SettingError, SubmissionError, OutputError) as error:
         return _fail(str(error).replace(GUARANTEES_ADVICE, ", or omit --strict"))
     except CannotRunError as error:
@@ -129,42 +95,69 @@ def _run(options: argparse.Namespace) -> int:
         for line in output:
             print(line, file=sys.stderr)
         return status
-    saver = _Saver(options.output, setup)
-    _print_findings(options, search, saver)
-    if search.failures and not options.replay:
+    except Exception as error:
+        return _fail(exit_message(error))
+
+
+def _run(options: argparse.Namespace) -> int:
+    setup = _read_setup(options)
+    # A correct program needs no output folder, so the default may be in a read-only one.
+    if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
+        check_folder(options.output)
+    options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
+    report = SearchReport(options.output, setup.cases, setup.settings)
+    stopped_by, early_end = 0, ""
+    with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
+        runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
         try:
-            _print_failed_tests(search, saver)
-        except KeyboardInterrupt:  # The diagrams of many tests take seconds.
-            interrupted = True
-    if saver.paths:
-        print(f"To replay a script: {options.replay_command} {printable(shlex.quote(str(saver.paths[0])), 500)}")
-    _print_summary(options, search, interrupted)
+            if not _search(options, setup, runner, report):
+                early_end = "Stopped early, because this problem would hide all others."
+        except signals.Stop as stop:
+            stopped_by, early_end = stop.signum, "Interrupted."
+        finally:
+            hide_progress()
+    for line in (*_notes(runner), *workers.notes, early_end, *report.summary(options.seed, options.replay_command)):
+        if line:
+            print(line)
+    if report.save_error:
+        return _fail(report.save_error)
+    if report.failures and stopped_by in (0, signal.SIGINT):
+        return 1
+    return 128 + stopped_by if stopped_by else 0
+
+
+def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner, report: SearchReport) -> bool:
+    """Search or replay. Return False if the trivial script has shown that a search is pointless."""
+    search = BugSearch(runner, setup.settings, options.shrink_time, report)
+    if options.replay:
+        search.replay(setup.cases)
+        return True
+    if not search.run_trivial_script():
+        return False
+    search.run_suite(setup.cases)
+    if not report.failures or _given(options, "time", "scripts"):
+        seconds = _RANDOM_SECONDS if options.time is None else options.time
+        search.run_random(islice(random_scripts(options.seed), options.scripts), seconds)
+    return True
+
+
+def _notes(runner: TrialRunner) -> Iterator[str]:
+    if runner.pattern:
+        yield "Print only key:value lines on stdout, or accept the program's format, as this run did:"
+        yield f"  as an option:   --pattern {shlex.quote(runner.pattern)}"
+        yield f"  in tests.toml:  {as_setting(runner.pattern)}"
     if runner.exceeded_timeout:
-        print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
-    is_reported = any(
-        leftover_note(found.trial.run.left) in found.violation.message for found in search.findings.values()
-    )
-    if runner.left_processes and not is_reported:
-        print("note: the program left processes running, which were killed; in a shell, they would keep running")
-    for note in workers.notes:
-        print(note)
-    if search.findings:
-        return 2 if saver.has_failed else 1
-    return 130 if interrupted else 0
-
-
-def _terminate(signum: int, _: object) -> NoReturn:
-    """Unwind, so that the workers clean up."""
-    signal.signal(signum, signal.SIG_IGN)
-    os.write(2, b"error: stopped by SIGTERM\n")
-    sys.exit(128 + signum)
+        yield f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests"
+    if runner.left_processes:
+        yield "note: the program left processes running, which were killed; in a shell, they would keep running"
 
 
 def _parser(prog: str | None) -> argparse.ArgumentParser:
     parser = make_parser(
         prog,
-        "Find bugs in your implementation of the nine commands. This runs a test suite and then random scripts, with "
-        "your environment and a copy of the current folder, and shrinks each failure to a short script.",
+        "Find bugs in your implementation of the nine commands. This runs a test suite and, if that passes, random "
+        "scripts, with your environment and a copy of the current folder. It explains each failure at once, and then "
+        "shrinks it to a short script.",
         "daadkvs test --master daadkvs --time 5",
         more="Settings are also read from a tests.toml in the current folder, or in the --tests folder. The exit "
         "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run or tested. "
@@ -211,11 +204,10 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     add(
         "--time",
         type=between(0),
-        default=60,
         metavar="SECONDS",
-        help="how long to run random scripts; the suite and shrinking take extra time (default: 60)",
+        help=f"run random scripts for this long, even if a test fails (default: {_RANDOM_SECONDS}, if all tests pass)",
     )
-    add("--scripts", type=at_least(0), metavar="N", help="stop after N random scripts")
+    add("--scripts", type=at_least(0), metavar="N", help="run at most N random scripts, even if a test fails")
     add(
         "--shrink-time",
         type=between(0),
@@ -310,89 +302,6 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
             raise CannotRunError("\n  ".join([f"{program.problem}. End of its output:", *lines[-_BUILD_LINES:]]))
         raise CannotRunError(program.problem)
     return program
-
-
-@contextmanager
-def _progress_bar(options: argparse.Namespace) -> Iterator[Callable[[float, str], None]]:
-    """Yield a function that shows the elapsed seconds and the current activity, if tqdm is installed."""
-    if not find_spec("tqdm"):
-        yield lambda *_: None
-        return
-    from tqdm import tqdm
-
-    class ForegroundBar(tqdm):  # type: ignore[misc]
-        def display(self, msg: str | None = None, pos: int | None = None) -> bool:
-            return is_in_foreground(2) and bool(super().display(msg, pos))
-
-    tqdm.monitor_interval = 0  # Its thread would accept the signals that the workers block while they clean up.
-    layout = "{desc}" if options.replay or not options.time else "{percentage:3.0f}% |{bar:20}| {desc}"
-    with ForegroundBar(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
-
-        def progress(seconds: float, activity: str) -> None:
-            bar.n = min(seconds, options.time)
-            bar.set_description_str(activity)
-
-        yield progress
-
-
-def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> tuple[BugSearch, bool]:
-    """Search or replay with a progress bar. Also return whether Ctrl-C ended it."""
-    with _progress_bar(options) as progress:
-        search = BugSearch(runner, setup.settings, options.shrink_time, progress)
-        try:
-            if options.replay:
-                search.replay(setup.cases)
-            elif search.smoke_test():
-                search.run_suite(setup.cases)
-                search.run_random(islice(short_scripts(options.seed), options.scripts), options.time)
-        except KeyboardInterrupt:
-            return search, True
-    return search, False
-
-
-def _print_findings(options: argparse.Namespace, search: BugSearch, saver: _Saver) -> None:
-    """Print the findings and, unless this is a replay, save them."""
-    for finding in search.findings.values():
-        if options.replay:
-            location = f" in {printable(finding.trial.case.name, 500)}"
-        else:
-            finding, path = saver.save(finding)
-            location = f", saved as {path}" if path else ""
-        print(*describe(finding, location), "", sep="\n")
-        if finding.violation.kind is Kind.FORMAT and (pattern := search.suggested_pattern):
-            print("Print only key:value lines on stdout, or accept this format, as the rest of this run did:")
-            print(f"  as an option:   --pattern {shlex.quote(pattern)}\n  in tests.toml:  {as_setting(pattern)}\n")
-
-
-def _print_failed_tests(search: BugSearch, saver: _Saver) -> None:
-    """Save and explain each failed test of the suite. It may show another bug than the finding of its kind."""
-    print("Failed tests:")
-    for trial in search.failures:
-        finding, path = saver.save(Finding(trial.mark.violations[0], trial), trial.case.name)
-        print(*summarize(finding.trial, shlex.quote(str(path or trial.case.name))), sep="\n", flush=True)
-    print()
-
-
-def _print_summary(options: argparse.Namespace, search: BugSearch, interrupted: bool) -> None:
-    if interrupted:
-        print("Interrupted.")
-    elif not search.tests_run:
-        print("Stopped early, because this problem would hide all others.")
-        return
-    if search.failures and options.replay:
-        described = {finding.trial.case.name for finding in search.findings.values()}
-        for trial in search.failures:
-            if trial.case.name not in described:  # A wrong format is described at length only once.
-                print(*summarize(trial, trial.case.name), "", sep="\n")
-        print(f"Failed: {printable(', '.join(trial.case.name for trial in search.failures), 2000)}")
-    scope = _count(search.tests_run, "script" if options.replay else "test")
-    if not options.replay:
-        scope += f" and {_count(search.random_scripts_run, 'random script')} (--seed {options.seed})"
-    print(f"Found {_count(len(search.findings), 'violation') if search.findings else 'no violation'} in {scope}.")
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def _fail(message: str) -> int:

@@ -16,8 +16,8 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import GuaranteeChecker
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import ASSIGNMENT, read_suite
+from tools.grading.random_scripts import random_scripts
 from tools.grading.running.program import RunResult
-from tools.grading.short_scripts import short_scripts
 
 TRAINING = (
     *("commit_graph", "counters", "flooding", "hybrid_clocks", "key_vectors"),
@@ -112,7 +112,7 @@ def ready_made_suite() -> list[GradedTest]:
 
 def _measure(tests: Sequence[Trap], designs: Sequence[str], scripts: int) -> None:
     """Print how many of the variants that are known to be wrong pass the tests, and name them."""
-    reference = [*map(Trap, islice(short_scripts("reference"), scripts))]
+    reference = [*map(Trap, islice(random_scripts("reference"), scripts))]
     total: Counter[str] = Counter()
     for design in designs:
         if not survivors([correct_store(design)], [*tests, *reference]):

@@ -58,7 +58,9 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
     sentence = "Client 5 wrote x = v1 in line 5, then got ERR_KEY in line 8."
     saved = "found/err-key-instead-of-err-dep.txt"
-    assert output.startswith(f"ERR_KEY instead of ERR_DEP (reproduced 10 of 10 times), saved as {saved}\n{sentence} ")
+    assert output.startswith("ERR_KEY instead of ERR_DEP in ")
+    assert f"(reproduced 10 of 10 times) in a shorter script, saved as {saved}\n{sentence} " in output
+    assert re.search(rf" in \d+ tests:\n  ERR_KEY [\w ]+: \d+ tests, see {saved}\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = (tmp_path / saved).with_suffix(".html").read_text()
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
@@ -77,10 +79,50 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("code", "options", "is_random"),
+    [
+        ("main(Plain())", [], True),
+        ("main(AlwaysErrDep())", [], False),
+        ("main(AlwaysErrDep())", ["--time=0.001"], True),
+        ("main(AlwaysErrDep())", ["--scripts=1"], True),
+    ],
+)
+def test_random_scripts_run_if_the_tests_pass(tmp_path: Path, code: str, options: list[str], is_random: bool) -> None:
+    """The program interrupts the search in its first random script, which alone has a stabilize."""
+    stop = "Plain.stabilize = lambda self: os.kill(int(os.environ['SEARCH']), 2)"
+    argv = ["sh", "-c", 'SEARCH=$$ exec "$@"', "sh", *COMMAND, *MASTER, *OWN_SUITE, "--no-namespaces"]
+    program(tmp_path, f"import os\n{stop}\n{code}")
+    done = subprocess.run(
+        [*argv, "--shrink-time=0", *options], cwd=tmp_path, capture_output=True, timeout=LIMIT_SECONDS
+    )
+    assert (b"Interrupted." in done.stdout, done.stderr) == (is_random, b"")
+
+
+def test_crash_in_the_trivial_script_ends_the_search(tmp_path: Path) -> None:
+    output = search(program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())"))
+    assert output.startswith("Crash in trivial-script") and "Stopped early" in output
+    assert [path.name for path in tmp_path.glob("failures/*.txt")] == ["trivial-script.txt"]
+
+
+@pytest.mark.long
+def test_pattern_grows_with_the_logs_of_later_tests(tmp_path: Path) -> None:
+    code = """
+class Chatty(Plain):
+    def joinServer(self, server): return super().joinServer(server) or ["started"]
+    def stabilize(self): return super().stabilize() or ["[gossip] done"]
+main(Chatty())"""
+    output = search(program(tmp_path, code, SCRIPT + "stabilize\n"), *OWN_SUITE)
+    assert output.count("saved as") == 1
+    (option,) = re.findall("--pattern .*", output)
+    search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
+
+
+@pytest.mark.long
 def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
     output = search(tmp_path)
-    assert output.startswith("Wrong output format") and re.search(r"Found 1 violation in \d+ tests", output)
+    assert output.startswith("Wrong output format") and re.search(r"Found 1 kind of failure in \d+ tests", output)
     (option,) = re.findall("--pattern .*", output)
     search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
     (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])
@@ -140,7 +182,7 @@ def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_hang(tmp_path: Path) -> None:
     program(tmp_path, "Plain.stabilize = lambda self: time.sleep(999)\nmain(Plain())", SCRIPT + "stabilize\n")
-    assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").startswith("Hang (reproduced 10 of 10")
+    assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").count("Hang (reproduced 10 of 10") == 1
     assert (tmp_path / "failures" / "hang.txt").read_text().endswith(".0\njoinServer 0\nstabilize\n")
 
 
@@ -162,22 +204,42 @@ def test_program_that_cannot_run(tmp_path: Path, options: tuple[str, ...], cause
 
 
 @pytest.mark.long
-def test_progress_bar_and_ctrl_c(tmp_path: Path) -> None:
-    program(tmp_path, "main(AlwaysErrDep())")
+def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
+    """Ctrl-C then saves the shortest script so far."""
+    program(tmp_path, "main(AlwaysErrDep())", SCRIPT + "stabilize\nget 5 a\n")
     screen, terminal = pty.openpty()
     termios.tcsetwinsize(terminal, (24, 100))
-    argv = [*COMMAND, *MASTER, *OWN_SUITE]
-    with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, stderr=terminal, text=True) as process:
+    argv, variables = [*COMMAND, *MASTER, *OWN_SUITE], os.environ | {"TERM": "xterm"}
+    with subprocess.Popen(argv, cwd=tmp_path, env=variables, stdout=subprocess.PIPE, stderr=terminal) as process:
         shown, deadline = b"", time.monotonic() + LIMIT_SECONDS
-        while b"shrinking" not in shown and select.select([screen], [], [], max(0, deadline - time.monotonic()))[0]:
+        while len({*re.findall(rb"(\d+)% \|[# ]+\| shrinking", shown)}) < 2 or b"shrinking, 4 lines" not in shown:
+            assert select.select([screen], [], [], max(0, deadline - time.monotonic()))[0], shown
             shown += os.read(screen, 4096)
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=LIMIT_SECONDS)
     os.close(screen)
     os.close(terminal)
-    assert b"% |" in shown and process.returncode == 1
-    assert output.startswith("Availability violated") and "Interrupted." in output
-    assert (tmp_path / "failures" / "availability.txt").exists()
+    assert process.returncode == 1 and b"Interrupted." in output
+    assert len((tmp_path / "failures" / "availability.txt").read_text().splitlines()) <= 4
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("signum", "status"), [(signal.SIGINT, 1), (signal.SIGTERM, 143), (signal.SIGHUP, 129), (signal.SIGKILL, -9)]
+)
+def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
+    """The second test never ends."""
+    code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
+    moved = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
+    hand_in(program(tmp_path, code, SCRIPT + moved), {"suite/two.txt": SCRIPT + "stabilize\n"})
+    argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999"]
+    with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
+        process.send_signal(signum)
+        rest = process.stdout.read()
+    assert process.returncode == status
+    assert rest.endswith(" failures/one.txt\n") == (signum != signal.SIGKILL)
+    assert len([*tmp_path.glob("failures/one.*")]) == 4
 
 
 @pytest.mark.long
@@ -198,7 +260,6 @@ def test_advice_for_too_many_outputs(tmp_path: Path, files: dict[str, str], endi
 def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: int) -> None:
     program(tmp_path, f"import os\nos.system('sleep 600 &')\nmain(Plain())\n{end}")
     output = search(tmp_path, *OWN_SUITE, "--shrink-time", "0", status=status)
-    output = re.sub("(?s)Failed tests:.*?\n\n", "", output)  # Each test has its own explanation.
     assert len(re.findall("left .*process.* running", output)) == 1
 
 

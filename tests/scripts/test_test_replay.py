@@ -62,7 +62,7 @@ def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: st
     saved = tmp_path / "failures" / "durability.txt"
     lines = saved.read_text().splitlines()
     assert [line for line in lines if line.startswith("#:")] == header.splitlines()
-    (marked,) = re.findall(r"^> +(\d+)  printStore 0", report, re.MULTILINE)
+    *_, marked = re.findall(r"^> +(\d+)  printStore 0", report, re.MULTILINE)
     assert lines[int(marked) - 1] == "printStore 0"
     explanation = report.splitlines()[1]
     assert f"line {marked}" in explanation and explanation in saved.with_suffix(".html").read_text()
@@ -91,13 +91,13 @@ def test_each_failed_test_is_explained_and_replayed_as_printed(tmp_path: Path) -
     hand_in(tmp_path / "suite", {f"{name}.txt": f"{start}put 5 k {text}\nget 5 k\n" for name, text in values.items()})
     hand_in(tmp_path, {"my store.py": FORGETFUL.replace("= words[2]", "= words[2][:9].lower()")}, executable=False)
     report = failing_run(tmp_path, "--timeout=30", "--master", shlex.join([sys.executable, "my store.py"]))
-    listed = re.findall(r"^('?failures/.*)\n  [A-Z][\w ]+: (.*)", report, re.MULTILINE)
-    assert [path for path, _ in listed] == ["'failures/long value.txt'", "failures/upper.case.txt"]
-    (command,) = re.findall("^To replay a script: (.*) failures/[a-z-]+.txt$", report, re.MULTILINE)
-    together = failing_run(tmp_path, *shlex.split(command)[2:], *(shlex.split(path)[0] for path, _ in listed))
+    listed = re.findall(r" in .*, saved as (.*)\n(.*)", report)
+    assert sorted(path for path, _ in listed) == ["failures/long value.txt", "failures/upper.case.txt"]
+    (command,) = re.findall("^Fix this one first: (.*) failures/[a-z-]+.txt$", report, re.MULTILINE)
+    together = failing_run(tmp_path, *shlex.split(command)[2:], *(path for path, _ in listed))
     for path, explanation in listed:
         assert explanation in together
-        *_, script = argv = shlex.split(f"{command} --shrink-time=0 {path}")
+        *_, script = argv = shlex.split(f"{command} --shrink-time=0 {shlex.quote(path)}")
         done = forking.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
         assert (done.returncode, done.stdout.splitlines()[1]) == (1, explanation)
         assert explanation in html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))

@@ -2,7 +2,7 @@
 
 intake/ prepares a submission, running/ runs it, judging/ marks what it printed, and results/ reports the marks.
 bug_search/ (`daadkvs test`) and gradescope/ combine them, as scripts/grade.py does. assignment/ holds the ready-made
-assignment. short_scripts and dense_scripts generate random tests, and hidden_tests makes a private suite of dense ones.
+assignment. random_scripts and dense_scripts generate tests, and hidden_tests makes a private suite of dense ones.
 
 May import: base/, checking/, control/, router.py, tools/report/.
 """

@@ -9,7 +9,7 @@ import pytest
 from scripts.dev.suite_strength import HELD_OUT, TRAINING, Trap, choose, ready_made_suite, survivors
 from scripts.dev.variants import STORES, Variant, correct_store, mutants, slips
 from tools.grading.hidden_tests import hidden_scripts
-from tools.grading.short_scripts import short_scripts
+from tools.grading.random_scripts import random_scripts
 
 
 def passing_slips(designs: tuple[str, ...], traps: list[Trap]) -> list[str]:
@@ -39,7 +39,7 @@ def test_suite_catches_the_slips() -> None:
 def test_random_scripts_catch_most_slips() -> None:
     """Of 60. The bounds leave room for the luck of a seed."""
     assert len(passing_slips(HELD_OUT, [*map(Trap, hidden_scripts(10, seed=0))])) <= 10
-    assert len(passing_slips(HELD_OUT, [*map(Trap, islice(short_scripts(0), 40))])) <= 6
+    assert len(passing_slips(HELD_OUT, [*map(Trap, islice(random_scripts(0), 40))])) <= 6
 
 
 @pytest.mark.long
@@ -51,7 +51,7 @@ def test_mutants_differ_in_one_place() -> None:
 
 def test_endless_loop_is_caught() -> None:
     source = correct_store("counters").source.replace("pending.pop()", "pending[0]")
-    assert Trap(next(short_scripts(0))).catches(Variant("counters", "endless", source))
+    assert Trap(next(random_scripts(0))).catches(Variant("counters", "endless", source))
 
 
 def test_choice_prefers_a_new_catch_to_repeated_ones() -> None:

@@ -1,18 +1,18 @@
-"""Printing the findings of a search."""
+"""Describing a finding as text: its headline, its explanation, and its script with the program's answers."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
 from base.system.display import printable
-from tools.grading.bug_search.runner import Trial
-from tools.grading.bug_search.search import STDIN_HINT, Finding
+from tools.grading.bug_search.finding import Finding
 from tools.grading.judging.excerpts import relevant_lines
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
-from tools.grading.running.program import RunResult
+
+STDIN_HINT = "The script comes on stdin, not as a file argument."
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
@@ -26,13 +26,11 @@ _EXPECTED_FORM = (
 def describe(finding: Finding, location: str) -> Iterator[str]:
     """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
     violation, (case, run, _) = finding.violation, finding.trial
-    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
-    yield f"{violation.kind.headline}{frequency}{location}"
-    yield _explanation(violation, run)
+    yield headline(finding, location)
+    yield explanation(finding)
     if run.hint not in violation.message:
         yield run.hint
-    if finding.repetitions > 1 and not finding.reproduced:
-        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
+    yield from remarks(finding)
     if violation.kind is Kind.MISSING_ERR_DEP:
         yield "If your course accepts ERR_KEY here, add --allow-err-key."
     yield ""
@@ -48,28 +46,33 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
         stderr = read_lines(run.stderr)
         if len(stderr) > 1:  # the explanation quotes a single line
             yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
+
+
+def headline(finding: Finding, location: str) -> str:
+    """Name the kind of failure, and say how often it was reproduced. *location* ends the line."""
+    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
+    return f"{finding.title}{frequency}{location}"
+
+
+def explanation(finding: Finding) -> str:
+    """Return the checker's message, without its guess at a cause if a taken port is known to be the cause."""
+    message = printable(finding.violation.message, 2000)
+    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if finding.trial.run.port_taken else message
+
+
+def remarks(finding: Finding) -> Iterator[str]:
+    """Yield the conclusions from shrinking and repeating the script."""
+    if finding.repetitions > 1 and not finding.reproduced:
+        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
     if finding.out_of_time:
-        yield ""
         yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
-
-
-def summarize(trial: Trial, name: str) -> Iterator[str]:
-    """Yield the *name* of a failed test, and explain its first violation of each kind."""
-    yield printable(name, 500)
-    for violation in filter(None, map(trial.violation, dict.fromkeys(found.kind for found in trial.mark.violations))):
-        yield f"  {violation.kind.headline}: {_explanation(violation, trial.run)}"
-
-
-def _explanation(violation: RunViolation, run: RunResult) -> str:
-    message = printable(violation.message, 2000)
-    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # the cause is known
 
 
 def _script(finding: Finding) -> Iterator[str]:
     """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
     violation, (case, run, _) = finding.violation, finding.trial
     answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
-    finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
+    finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds
     relevant = set(relevant_lines(case, violation))
     shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
     width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)

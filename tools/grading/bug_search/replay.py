@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
+from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.runner import evaluate
-from tools.grading.bug_search.search import Finding
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.settings import CaseSettings
@@ -26,17 +26,15 @@ def with_header(finding: Finding, tests: Sequence[Case], defaults: CaseSettings)
     A setting is left out only if it has its built-in value, also in the search's *defaults*.
     """
     case, run, _ = finding.trial
-    header = _header(case, finding.violation.kind, tests, defaults)
+    header = _header(case, finding.trial.kinds, tests, defaults)
     if not header:
         return finding
     script = tuple(re.sub(rb"^(\s*)#:", rb"\1# :", line) for line in case.script)  # `comments` keeps the old header
     trial = evaluate(replace(case.renumbered(first=len(header) + 1), script=script), run)
-    violation = trial.violation(finding.violation.kind)
-    assert violation is not None
-    return finding._replace(violation=violation, trial=trial, header=header)
+    return finding._replace(trial=trial, header=header)
 
 
-def _header(case: Case, kind: Kind, tests: Sequence[Case], defaults: CaseSettings) -> tuple[bytes, ...]:
+def _header(case: Case, kinds: Sequence[Kind], tests: Sequence[Case], defaults: CaseSettings) -> tuple[bytes, ...]:
     names = [*_ALWAYS_NEEDED]
     if len(case.script) > len(case.commands):
         names += ["comments", "errors"]
@@ -47,10 +45,11 @@ def _header(case: Case, kind: Kind, tests: Sequence[Case], defaults: CaseSetting
     # A pattern that the search has adopted would reject the program once its format is fixed.
     values["pattern"] = next((test.settings for test in tests if test.name == case.name), defaults).pattern
     built_in = CaseSettings()
+    failed = [_FAILED_SETTING.get(kind) for kind in kinds]
     needed = {
         name: value
         for name, value in values.items()
-        if name == _FAILED_SETTING.get(kind) or not value == getattr(built_in, name) == getattr(defaults, name)
+        if name in failed or value != getattr(built_in, name) or value != getattr(defaults, name)
     }
     if is_strict:
         needed |= {"check": "outputs", "order": case.settings.order}

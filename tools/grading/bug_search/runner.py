@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from base.system.display import printable
@@ -30,9 +30,10 @@ class Trial(NamedTuple):
     run: RunResult
     mark: Mark
 
-    def violation(self, kind: Kind) -> RunViolation | None:
-        """Return the first violation of this kind, if any."""
-        return next((violation for violation in self.mark.violations if violation.kind is kind), None)
+    @property
+    def kinds(self) -> list[Kind]:
+        """The kinds of failure in this run, in order."""
+        return list(dict.fromkeys(violation.kind for violation in self.mark.violations))
 
 
 def evaluate(case: Case, run: RunResult) -> Trial:
@@ -60,45 +61,61 @@ class TrialRunner:
         self.jobs = jobs
         self.pattern = ""  # overrides the pattern of every case
         self.exceeded_timeout = 0.0  # a time limit that a run exceeded even alone, although it then finished
-        self.left_processes = False  # whether the program ever exited before its other processes
+        self.left_processes = False  # whether the program has exited normally before its other processes
         self._program = program
         self._workers = workers
         self._slowest = 0.0  # the longest run that did not time out, in seconds
         self._hangs = False
 
-    def run(self, cases: Sequence[Case]) -> list[Trial]:
-        """Run cases in parallel. Until a hang is confirmed, repeat a run that lacked time alone and with more."""
+    def run(self, cases: Sequence[Case]) -> Iterator[Trial]:
+        """Run cases in parallel, and yield each trial when it ends. Nothing else may run until the last one.
+
+        Until a hang is confirmed, a run that lacked time is repeated alone and with more time.
+        """
         timeouts = [max(case.settings.timeout, 2 * self._slowest) for case in cases]
-        trials = self._run(cases, timeouts)
-        for index, trial in enumerate(trials):
-            limit = trial.case.settings.timeout
-            was_hurried = not trial.mark.correct and trial.run.out_of_spare
-            if (trial.violation(Kind.HANG) or was_hurried) and not self._hangs:
-                (retry,) = self._run([trial.case], [timeouts[index]], _TIMEOUT_FACTOR)
-                self._hangs = retry.violation(Kind.HANG) is not None
-                if not self._hangs and (retry.run.charged_seconds > limit or (was_hurried and retry.mark.correct)):
-                    self.exceeded_timeout = limit
-                trials[index] = retry
-        return trials
+        late: list[Trial] = []
+        for trial in self._run(cases, timeouts):
+            if Kind.HANG in trial.kinds or _was_hurried(trial):
+                late.append(trial)
+            else:
+                yield trial
+        for trial in late:
+            yield trial if self._hangs else self._repeat_with_more_time(trial)
 
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
         """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""
-        return self._run(cases, [0.5 + 2 * self._slowest] * len(cases))
+        return list(self._run(cases, [0.5 + 2 * self._slowest] * len(cases)))
 
-    def _run(self, cases: Sequence[Case], timeouts: Sequence[float], factor: int = 1) -> list[Trial]:
+    def _repeat_with_more_time(self, late: Trial) -> Trial:
+        limit = late.case.settings.timeout
+        (trial,) = self._run([late.case], [max(limit, 2 * self._slowest)], _TIMEOUT_FACTOR)
+        self._hangs = Kind.HANG in trial.kinds
+        if not self._hangs and (trial.run.charged_seconds > limit or (_was_hurried(late) and trial.mark.correct)):
+            self.exceeded_timeout = limit
+        return trial
+
+    def _run(self, cases: Sequence[Case], timeouts: Sequence[float], factor: int = 1) -> Iterator[Trial]:
         """Run cases with these *timeouts*. *factor* multiplies both them and the spare time of the input."""
         jobs = (
             self._program.job(index, given._replace(spare=factor * given.spare), Limits(factor * timeouts[index]))
             for index, given in enumerate(map(input_of, cases))
         )
-        runs = {job.token: run for job, run in self._workers.run(jobs)}
-        if failure := next(filter(None, map(failure_of_run, runs.values())), ""):
-            raise GraderError(failure)
-        if any(_CMAKE_ERROR.search(run.full_stderr) for run in runs.values()):
-            raise GraderError(
-                "CMake failed while the program was starting, so an old binary may have run. "
-                "Give the build as --build, which can use the network, and shows its errors"
-            )
-        self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
-        self.left_processes |= any(run.left for run in runs.values())
-        return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]
+        for job, run in self._workers.run(jobs):
+            if failure := failure_of_run(run):
+                raise GraderError(failure)
+            if _CMAKE_ERROR.search(run.full_stderr):
+                raise GraderError(
+                    "CMake failed while the program was starting, so an old binary may have run. "
+                    "Give the build as --build, which can use the network, and shows its errors"
+                )
+            if run.ending == "ended":
+                self._slowest = max(self._slowest, run.seconds)
+            trial = evaluate(cases[job.token].with_pattern(self.pattern), run)
+            if run.left and not {Kind.CRASH, Kind.HANG}.intersection(trial.kinds):  # These report it themselves.
+                self.left_processes = True
+            yield trial
+
+
+def _was_hurried(trial: Trial) -> bool:
+    """Check whether a run failed after it had used up the time for pauses between its lines."""
+    return not trial.mark.correct and trial.run.out_of_spare

@@ -8,11 +8,10 @@ from pathlib import Path
 
 from control.output_paths import check_outputs
 from control.own_outputs import LEDGER, users_files, write_own
-from tools.grading.bug_search.search import Finding
+from tools.grading.bug_search.finding import Finding
 from tools.grading.results.feedback import failure_page
 
 _SUFFIXES = (".out", ".txt", ".stdout.log", ".stderr.log", ".html")
-"""In the order of writing, so that a script never lacks its expected output."""
 
 
 def check_folder(folder: Path) -> None:
@@ -23,20 +22,24 @@ def check_folder(folder: Path) -> None:
 def save(finding: Finding, folder: Path, name: str = "") -> Path:
     """Save a script with its expected output if any, what was printed, and a page. Return its path. Raises OSError.
 
-    The files get the *name*, or else that of the violation's kind, and a number if another script has that name.
+    The files get the *name*, or else the name of the finding's kind. A number is added if another script has that name.
     """
-    kind, (case, run, mark) = finding.violation.kind, finding.trial
+    case, run, mark = finding.trial
     script = b"".join(line + b"\n" for line in (*finding.header, *case.script))
     expected = None if case.expected_output is None else case.expected_output + b"\n"
     folder.mkdir(parents=True, exist_ok=True)
-    paths = _free_paths(folder, name or re.sub("[ _]", "-", kind.value.lower()), script, expected)
-    page = failure_page(kind.headline, case, mark).encode()
-    for path, content in zip(paths, (expected, script, run.stdout, run.full_stderr, page), strict=True):
-        if content is None:
-            path.unlink(missing_ok=True)  # left over from a script that was deleted
-        else:
-            write_own(path, content)
-    return paths[1]
+    stem = name or re.sub("[ _]", "-", finding.kind.value.lower())
+    expected_path, script_path, stdout_path, stderr_path, page_path = _free_paths(folder, stem, script, expected)
+    if expected is None:
+        expected_path.unlink(missing_ok=True)  # left over from a script that was deleted
+    else:
+        write_own(expected_path, expected)  # first, so that a script never lacks its expected output
+    write_own(script_path, script)
+    write_own(stdout_path, run.stdout)
+    write_own(stderr_path, run.full_stderr)
+    title = ", ".join(finding._replace(kind=kind).title for kind in finding.trial.kinds)
+    write_own(page_path, failure_page(title, case, mark).encode())  # last, because its diagram takes a moment
+    return script_path
 
 
 def _free_paths(folder: Path, name: str, script: bytes, expected: bytes | None) -> list[Path]:

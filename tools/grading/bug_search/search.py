@@ -1,25 +1,26 @@
 """Searching for one short, reproducible script for each kind of failure that a program has.
 
-Shrinking drifts towards scripts that fail only sometimes, so a step is accepted only if the script fails several times
-in a row. If the result is still long or flaky, later failures of the same kind are shrunk too, and the best is kept.
+Every failure goes to the report at once. Afterwards, the shortest failing script of each kind is shrunk. Shrinking
+drifts towards scripts that fail only sometimes, so a step is accepted only if the script fails several times in a row.
 """
 
 from __future__ import annotations
 
 import time
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import NamedTuple
 
 from base.system.display import printable
+from tools.grading.bug_search.descriptions import STDIN_HINT
+from tools.grading.bug_search.finding import Finding, by_length
 from tools.grading.bug_search.portable import Commands
+from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
-from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
@@ -27,13 +28,12 @@ from tools.grading.judging.suite import make_case
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10
-_MAX_SHRINKS_PER_KIND = 3
-_SHORT_LINES = 15
 _MAX_QUOTED_LINES = 10
 
-STDIN_HINT = "The script comes on stdin, not as a file argument."
+_FATAL = {Kind.CRASH, Kind.HANG, Kind.FORMAT}
+"""If the trivial script fails like this, so would every test."""
 
-_SMOKE_TEST = (
+_TRIVIAL_SCRIPT = (
     b"joinServer 0",
     b"joinClient 5 0",
     b"get 5 x",
@@ -52,101 +52,75 @@ class _OutOfTimeError(Exception):
     """The time for shrinking one script is up."""
 
 
-class Finding(NamedTuple):
-    """A violation, the run that shows it, and how often it recurred when the script was repeated."""
-
-    violation: RunViolation
-    trial: Trial
-    reproduced: int = 0
-    repetitions: int = 0
-    out_of_time: bool = False
-    """Whether the time for shrinking ran out, so that a shorter script may exist."""
-    header: tuple[bytes, ...] = ()
-    """The lines with settings that precede the script in its file."""
-
-    @property
-    def is_flaky(self) -> bool:
-        """Whether the script failed in less than 80% of its repetitions, or was not repeated."""
-        return self.reproduced < 0.8 * max(1, self.repetitions)
-
-
 class BugSearch:
-    """One search. `findings` is always up to date, so the search may be interrupted at any point."""
+    """One search. The report is always up to date, so the search may be interrupted at any point."""
 
     def __init__(
-        self, runner: TrialRunner, settings: CaseSettings, shrink_seconds: float, progress: Callable[[float, str], None]
+        self, runner: TrialRunner, settings: CaseSettings, shrink_seconds: float, report: SearchReport
     ) -> None:
-        """Use *settings* for generated scripts. *progress* receives the seconds of random search and the activity."""
-        self.findings: dict[str, Finding] = {}  # by kind, or in a replay by script and kind
-        self.tests_run = 0
-        self.failures: list[Trial] = []  # a run of each test or replayed script that failed
-        self.random_scripts_run = 0
-        self.suggested_pattern = ""
+        """Use *settings* for generated scripts."""
         self._runner = runner
         self._settings = settings
         self._shrink_seconds = shrink_seconds
-        self._progress = progress
-        self._seconds = 0.0
-        self._shrinks: Counter[Kind] = Counter()
+        self._report = report
+        self._to_shrink: dict[Kind, Finding] = {}  # the shortest failure of each kind that wasn't shrunk yet
+        self._shrunk: set[Kind] = set()
+        self._reformatted: list[Trial] = []  # the runs from which the runner's pattern was derived
 
-    def smoke_test(self) -> bool:
-        """Run a trivial script, and return whether the program works well enough to search. Raises CannotRunError."""
-        (trial,) = self._search([self._smoke_case()], "starting")
+    def run_trivial_script(self) -> bool:
+        """Return whether the program works well enough to be tested. Raises CannotRunError."""
+        show_progress(0, "starting")
+        trial = self._run_alone(_TRIVIAL_SCRIPT)
         self._check_start(trial, is_trivial=True)
-        (trial,) = self._adopt_pattern([trial])
-        unreadable = trial.violation(Kind.FORMAT)
-        if violation := trial.violation(Kind.HANG) or unreadable:
-            self.findings[violation.kind.name] = Finding(violation, trial)
-        return not violation
+        trial = self._adopt_pattern(trial, "trivial script")
+        self._record(trial, "trivial script")
+        return _FATAL.isdisjoint(trial.kinds)
 
     def run_suite(self, cases: Sequence[Case]) -> None:
-        """Run all tests, and shrink the shortest failure of each kind."""
-        trials: list[Trial] = []
+        """Run all tests, and then shrink their failures. Tests with few stabilizes go first, as they end sooner."""
+        cases = sorted(cases, key=lambda case: sum(command.name == "stabilize" for command in case.commands.values()))
         for start in range(0, len(cases), self._runner.jobs):
-            trials += self._search(cases[start : start + self._runner.jobs], f"test {start + 1} of {len(cases)}")
-            self.tests_run = len(trials)
-            self.failures = [trial for trial in trials if not trial.mark.correct]
-        trials = self._adopt_pattern(trials)
-        self.failures = [trial for trial in trials if not trial.mark.correct]
-        for trial in sorted(trials, key=lambda trial: len(trial.case.script)):
-            self._investigate(trial)
+            show_progress(start / len(cases), f"test {start + 1} of {len(cases)}")
+            for trial in self._runner.run(cases[start : start + self._runner.jobs]):
+                self._report.runs["test"] += 1
+                self._record(self._adopt_pattern(trial, "test"), "test")
+        self._shrink_new_kinds()
 
     def run_random(self, scripts: Iterator[Commands], seconds: float) -> None:
-        """Run scripts for this long, not counting the first shrink of each kind."""
-        cases = filter(None, (_case_of("random script", script, self._settings) for script in scripts))
-        while self._seconds < seconds and (batch := [*islice(cases, self._runner.jobs)]):
+        """Run scripts for this long, not counting the time for shrinking."""
+        cases = filter(None, (_case_of("random-script", script, self._settings) for script in scripts))
+        elapsed = 0.0
+        while elapsed < seconds and (batch := [*islice(cases, self._runner.jobs)]):
+            show_progress(elapsed / seconds, f"random script {self._report.runs['random script'] + 1}")
             started = time.monotonic()
-            trials = self._search(batch, f"random script {self.random_scripts_run + 1}")
-            self._seconds += time.monotonic() - started
-            self.random_scripts_run += len(trials)
-            for trial in trials:
-                self._investigate(trial, retry=self._seconds < seconds)
+            for trial in self._runner.run(batch):
+                self._report.runs["random script"] += 1
+                self._record(trial, "random script")
+            elapsed += time.monotonic() - started
+            self._shrink_new_kinds()
 
     def replay(self, cases: Sequence[Case]) -> None:
-        """Repeat each script as it is, and record its violations. Raises CannotRunError."""
+        """Repeat each script as it is, and report its failures. Raises CannotRunError."""
         for case in cases:
             trials = self._repeat(case)
             self._check_start(trials[0])
-            trials = self._adopt_pattern(trials)
-            self.tests_run += 1
-            self.failures += [trial for trial in trials if not trial.mark.correct][:1]
-            for kind in Kind:
+            self._report.runs["script"] += 1
+            trials = [self._adopt_pattern(trial, "script") for trial in trials]
+            for kind in dict.fromkeys(kind for trial in trials for kind in trial.kinds):
                 if finding := _tally(trials, kind):
-                    self.findings.setdefault(kind.name if kind is Kind.FORMAT else f"{case.name} {kind.name}", finding)
+                    self._report.add_failure(finding, "script")
 
-    def _smoke_case(self) -> Case:
-        return make_case("smoke test", _SMOKE_TEST, self._settings)
+    def _run_alone(self, script: Sequence[bytes]) -> Trial:
+        (trial,) = self._runner.run([make_case("trivial-script", script, self._settings)])
+        return trial
 
-    def _search(self, cases: Sequence[Case], activity: str) -> list[Trial]:
-        self._report(activity)
-        trials = self._runner.run(cases)
-        for trial in trials:
-            for violation in trial.mark.violations:
-                self.findings.setdefault(violation.kind.name, Finding(violation, trial))
-        return trials
-
-    def _report(self, activity: str) -> None:
-        self._progress(self._seconds, f"{len(self.findings)} found, {activity}")
+    def _record(self, trial: Trial, source: Source) -> None:
+        """Report the failures of a run, and keep it for shrinking if it is the shortest of its kind."""
+        for kind in trial.kinds:
+            finding = Finding(kind, trial)
+            self._report.add_failure(finding, source)
+            if kind not in self._shrunk:
+                self._to_shrink[kind] = min(self._to_shrink.get(kind, finding), finding, key=by_length)
 
     def _check_start(self, trial: Trial, is_trivial: bool = False) -> None:
         """Raise CannotRunError if a run failed without any answer, and the script is not the cause.
@@ -157,80 +131,73 @@ class BugSearch:
         run = trial.run
         if not _has_failed(trial) or _has_answers(trial):
             return
-        if not is_trivial and _has_answers(self._runner.run([self._smoke_case()])[0]):
+        if not is_trivial and _has_answers(self._run_alone(_TRIVIAL_SCRIPT)):
             return
         refused = run.ending == "ended" and run.status > 0 and not shows_failure(run.stderr)
-        if (is_trivial and refused) or _has_failed(self._runner.run([make_case("empty", [], self._settings)])[0]):
+        if (is_trivial and refused) or _has_failed(self._run_alone([])):
             notes = describe_ending(run, answers_missing=True)
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
             hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 
-    def _adopt_pattern(self, trials: list[Trial]) -> list[Trial]:
-        """If a pattern makes the answers right, report that once, use it from now on, and recheck the trials."""
-        finding = _tally(trials, Kind.FORMAT)
-        if finding is None:
-            return trials
-        for pattern in candidate_patterns([(trial.case, trial.run.stdout) for trial in trials]):
-            rechecked = [evaluate(trial.case.with_pattern(pattern), trial.run) for trial in trials]
-            repaired = [new for old, new in zip(trials, rechecked, strict=True) if old.violation(Kind.FORMAT)]
-            if any(trial.mark.correct for trial in repaired) and not any(map(_is_misread, rechecked)):
-                self.suggested_pattern = self._runner.pattern = pattern
-                self.findings.setdefault(Kind.FORMAT.name, Finding(finding.violation, finding.trial))
-                self._shrinks[Kind.FORMAT] = _MAX_SHRINKS_PER_KIND
-                return rechecked
-        return trials
+    def _adopt_pattern(self, trial: Trial, source: Source) -> Trial:
+        """If a pattern makes a run in the wrong format readable, use it from now on, and return the rechecked run.
 
-    def _investigate(self, trial: Trial, retry: bool = False) -> None:
-        """Shrink a script for each new kind of violation, and with *retry* for kinds that have no good script yet."""
-        for kind in Kind:
-            violation = trial.violation(kind)
-            if violation is None:
-                continue
-            known = self.findings.get(kind.name) if self._shrinks[kind] else None
-            if known is None:
-                self._minimize(Finding(violation, trial))
-            elif retry and self._shrinks[kind] < _MAX_SHRINKS_PER_KIND and _rank(known) > (False, _SHORT_LINES):
-                started = time.monotonic()
-                try:
-                    self._minimize(Finding(violation, trial))
-                finally:
-                    self.findings[kind.name] = min(known, self.findings[kind.name], key=_rank)
-                self._seconds += time.monotonic() - started
+        The pattern must also fit the runs that needed one before. Only the first of these runs is reported.
+        """
+        if Kind.FORMAT not in trial.kinds:
+            return trial
+        samples = [*self._reformatted, trial]
+        for pattern in candidate_patterns([(sample.case, sample.run.stdout) for sample in samples]):
+            rechecked = [evaluate(sample.case.with_pattern(pattern), sample.run) for sample in samples]
+            if any(sample.mark.correct for sample in rechecked) and not any(map(_is_misread, rechecked)):
+                self._runner.pattern = pattern
+                if not self._reformatted:
+                    self._report.add_failure(Finding(Kind.FORMAT, trial), source)
+                self._reformatted = samples
+                return rechecked[-1]
+        return trial
 
-    def _minimize(self, original: Finding) -> None:
-        """Shrink a failing script, and measure how reliably the result fails."""
-        kind, case = original.violation.kind, original.trial.case
-        self.findings[kind.name] = original
-        self._shrinks[kind] += 1
-        deadline = time.monotonic() + self._shrink_seconds
+    def _shrink_new_kinds(self) -> None:
+        for finding in sorted(self._to_shrink.values(), key=by_length):
+            self._shrunk.add(finding.kind)
+            self._shrink(finding)
+        self._to_shrink.clear()
+
+    def _shrink(self, original: Finding) -> None:
+        """Shrink a failing script, measure how reliably the result fails, and report it, even after a signal."""
+        kind, case, violation = original.kind, original.trial.case, original.violation
+        best, out_of_time, started = original, False, time.monotonic()
 
         def fails(script: Commands) -> bool:
-            nonlocal case
-            if time.monotonic() >= deadline:
+            nonlocal best
+            elapsed = time.monotonic() - started
+            if elapsed >= self._shrink_seconds:
                 raise _OutOfTimeError
-            self._report(f"shrinking ({kind.value}, {len(case.script)} lines)")
+            show_progress(elapsed / self._shrink_seconds, f"shrinking, {best.length} lines")
             candidate = _case_of(case.name, script, case.settings)
             if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
                 return False
-            if kind in (Kind.HANG, Kind.CRASH) and original.violation.unanswered and not finding.violation.unanswered:
+            if kind in (Kind.HANG, Kind.CRASH) and violation.unanswered and not finding.violation.unanswered:
                 return False  # only a missing answer shows that the program fails before the end of its input
-            case, self.findings[kind.name] = candidate, finding
+            best = finding
             return True
 
-        out_of_time = False
-        if kind is not Kind.UNEXPECTED or case.expected_output is None:  # an expected output fits only its own script
-            script = tuple(case.commands.values())
-            last = original.violation.line or original.violation.unanswered
-            prefix = tuple(command for line, command in case.commands.items() if line <= last)
-            try:
-                shrink(prefix if 0 < len(prefix) < len(script) and fails(prefix) else script, fails)
-            except _OutOfTimeError:
-                out_of_time = True
-        trials = self._repeat(case)
-        unconfirmed = original._replace(repetitions=len(trials) if case is original.trial.case else 0)
-        self.findings[kind.name] = (_tally(trials, kind) or unconfirmed)._replace(out_of_time=out_of_time)
+        try:
+            if kind is not Kind.UNEXPECTED or case.expected_output is None:  # An expected output fits only its script.
+                script, last = tuple(case.commands.values()), max(violation.at_fault, default=0)
+                prefix = tuple(command for line, command in case.commands.items() if line <= last)
+                try:
+                    shrink(prefix if 0 < len(prefix) < len(script) and fails(prefix) else script, fails)
+                except _OutOfTimeError:
+                    out_of_time = True
+            trials = self._repeat(best.trial.case)
+            unconfirmed = original._replace(repetitions=len(trials) if best is original else 0)
+            best = (_tally(trials, kind) or unconfirmed)._replace(out_of_time=out_of_time)
+        finally:
+            if best is not original:
+                self._report.add_shrunk(best)
 
     def _fails_repeatedly(self, case: Case, kind: Kind) -> Finding | None:
         for runs in (1, _FAILURES_IN_A_ROW - 1):  # most candidates pass, so start with a single run
@@ -244,7 +211,7 @@ class BugSearch:
         deadline = time.monotonic() + self._shrink_seconds
         trials: list[Trial] = []
         while not trials or (len(trials) < _REPETITIONS and time.monotonic() < deadline):
-            self._report(f"repeating a script ({len(trials) + 1} of {_REPETITIONS})")
+            show_progress(len(trials) / _REPETITIONS, "repeating a script")
             trials += self._runner.run([case] * min(self._runner.jobs, _REPETITIONS - len(trials)))
         return trials
 
@@ -258,14 +225,14 @@ def _case_of(name: str, script: Commands, settings: CaseSettings) -> Case | None
 
 
 def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
-    """Return the first violation of this kind, with the number of trials that have one."""
-    failures = [(violation, trial) for trial in trials if (violation := trial.violation(kind))]
-    return Finding(*failures[0], len(failures), len(trials)) if failures else None
+    """Return the first failure of this kind, with the number of trials that have one."""
+    failures = [trial for trial in trials if kind in trial.kinds]
+    return Finding(kind, failures[0], len(failures), len(trials)) if failures else None
 
 
 def _has_failed(trial: Trial) -> bool:
     """Check whether a program crashed or exited with an error status."""
-    return bool(trial.violation(Kind.CRASH)) or trial.run.status != 0
+    return Kind.CRASH in trial.kinds or trial.run.status != 0
 
 
 def _has_answers(trial: Trial) -> bool:
@@ -279,8 +246,4 @@ def _is_misread(trial: Trial) -> bool:
     output = ParsedOutput(trial.case, trial.run.stdout)
     used = set(output.positions)
     ignored = [line for position, line in enumerate(output.raw) if position not in used]
-    return bool(trial.violation(Kind.FORMAT)) or (not trial.mark.correct and resemble_answers(trial.case, ignored))
-
-
-def _rank(finding: Finding) -> tuple[bool, int]:
-    return finding.is_flaky, len(finding.trial.case.script)
+    return Kind.FORMAT in trial.kinds or (not trial.mark.correct and resemble_answers(trial.case, ignored))

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.runner import evaluate
 from tools.grading.bug_search.saving import save
-from tools.grading.bug_search.search import Finding
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
 from tools.grading.running.program import RunResult
@@ -17,7 +17,7 @@ from tools.grading.running.program import RunResult
 def finding(key: bytes) -> Finding:
     case = make_case("test", [b"joinServer 0", b"joinClient 5 0", b"get 5 " + key], CaseSettings(check="guarantees"))
     trial = evaluate(case, RunResult(key + b":ERR_DEP\n", b"", "ended"))
-    return Finding(trial.mark.violations[0], trial)
+    return Finding(trial.kinds[0], trial)
 
 
 def test_each_script_keeps_its_file(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.judging.marking import check_guarantees
 from tools.grading.judging.script_rules import first_problem
-from tools.grading.short_scripts import short_scripts
+from tools.grading.random_scripts import random_scripts
 
 
 def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
@@ -28,7 +28,7 @@ def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
 
 def shrunk(bug: type[Plain]) -> Commands:
     fails = failure_check(bug)
-    script = shrink(next(filter(fails, islice(short_scripts(0), 300))), fails)
+    script = shrink(next(filter(fails, islice(random_scripts(0), 300))), fails)
     assert fails(script)
     return script
 

@@ -15,8 +15,8 @@ from scripts.dev.driver import run
 from tools.grading.bug_search.portable import Commands, make_portable
 from tools.grading.judging.guarantees import GuaranteeChecker
 from tools.grading.judging.marking import mark
+from tools.grading.random_scripts import random_scripts
 from tools.grading.running.program import RunResult
-from tools.grading.short_scripts import short_scripts
 
 START = "joinServer 0, joinServer 1, joinClient 5 0, joinClient 6 1, "
 MOVED = "put 5 x a, stabilize, breakConnection 0 1, put 5 x b, breakConnection 5 0, createConnection 5 1, get 5 x"
@@ -154,7 +154,7 @@ def test_no_script_has_too_many_outputs() -> None:
 def test_no_false_alarm(pytestconfig: pytest.Config) -> None:
     """Each script runs on a random combination of the freedoms. Some scripts lack markers, or repeat values."""
     rng = Random(0)
-    for seed, script in enumerate(islice(short_scripts(1), 20_000 if pytestconfig.getoption("search") else 300)):
+    for seed, script in enumerate(islice(random_scripts(1), 20_000 if pytestconfig.getoption("search") else 300)):
         freedoms = rng.sample(FREEDOMS, rng.randrange(len(FREEDOMS)))
         if seed % 4 == 0:
             script = tuple(command for command in script if command.key != b"end")
@@ -171,7 +171,7 @@ def test_no_false_alarm(pytestconfig: pytest.Config) -> None:
 @pytest.mark.long
 def test_no_false_alarm_for_daadkvs_on_lossy_links(pytestconfig: pytest.Config) -> None:
     options = ("--gossip-interval", "0.001", "--delay", "1ms", "--jitter", "1ms", "--loss", "20%", "--no-pipeline")
-    for script in islice(short_scripts(2), 300 if pytestconfig.getoption("search") else 5):
+    for script in islice(random_scripts(2), 300 if pytestconfig.getoption("search") else 5):
         test = guarantee_case(script, durable=True, client_cache=False)
         result = run(b"\n".join(test.script).decode(), *options)
         assert (result.stderr, result.status) == ("", 0)

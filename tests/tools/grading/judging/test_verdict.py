@@ -11,8 +11,8 @@ from support.cases import CORRECT, SCRIPT, case, guarantee_case, run_variant
 
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.verdict import check_run
+from tools.grading.random_scripts import random_scripts
 from tools.grading.running.program import RunResult
-from tools.grading.short_scripts import short_scripts
 
 CASE = case(check="guarantees")
 
@@ -20,7 +20,7 @@ CASE = case(check="guarantees")
 @pytest.mark.long
 @pytest.mark.parametrize(("ending", "status"), [("time", 0), ("memory", 0), ("ended", -signal.SIGSEGV)])
 def test_output_that_is_cut_off_violates_nothing(ending: str, status: int) -> None:
-    for script in islice(short_scripts(3), 4):
+    for script in islice(random_scripts(3), 4):
         test = guarantee_case(script, durable=True, client_cache=False)
         output = run_variant(Plain(), test).stdout
         for size in range(min(len(output), 50)):

@@ -35,7 +35,7 @@ _KEY_SETS = (
 )
 
 
-def short_scripts(seed: int | str) -> Iterator[Commands]:
+def random_scripts(seed: int | str) -> Iterator[Commands]:
     """Yield an endless sequence of scripts that the handout allows. Two short ones are followed by a dense one."""
     rng = Random(seed)
     for dense in dense_scripts(seed):
