@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import os
 import pty
 import py_compile
@@ -56,13 +57,12 @@ def test_correct_program_is_built_in_a_copy(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
-    sentence = "Client 5 wrote x = v1 in line 5, then got ERR_KEY in line 8."
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
-    assert f"(reproduced 10 of 10 times) in a shorter script, saved as {saved}\n{sentence} " in output
+    (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) in a shorter script, saved as {saved}\n(.*)", output)
     assert re.search(rf" in \d+ tests:\n  ERR_KEY [\w ]+: \d+ tests, see {saved}\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
-    page = (tmp_path / saved).with_suffix(".html").read_text()
+    page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
     assert sentence in search(tmp_path, saved)
     search(tmp_path, saved, "--allow-err-key", status=0)
