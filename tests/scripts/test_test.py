@@ -59,7 +59,7 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
-    (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) in a shorter script, saved as {saved}\n(.*)", output)
+    (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
     assert re.search(rf" in \d+ tests:\n  ERR_KEY [\w ]+: \d+ tests, see {saved}\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())

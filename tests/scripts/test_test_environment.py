@@ -23,7 +23,7 @@ OPTIONS = ["--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A folder with a suite of two tests, and a store that passes them and the smoke test."""
+    """A folder with a suite of two tests, and a store that passes them and the trivial script."""
     store = """\
 import sys
 store = {}
@@ -233,8 +233,8 @@ os.kill(os.getpid(), 9)"""
     hand_in(project, {"master.py": code}, executable=False)
     report = run_test(project, status=1).stdout
     assert "First error on stderr: OSError: a server is down. End of stderr: ConnectionRefusedError;" in report
-    assert (project / "failures" / "crash.stdout.log").read_text() == "a:b\n"
-    stderr = (project / "failures" / "crash.stderr.log").read_text()
+    assert (project / "failures" / "trivial-script.stdout.log").read_text() == "a:b\n"
+    stderr = (project / "failures" / "trivial-script.stderr.log").read_text()
     assert stderr.startswith(f"OSError: a server is down\n{'.' * 100_000}\nTraceback")
 
 

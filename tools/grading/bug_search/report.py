@@ -38,7 +38,7 @@ class SearchReport:
         self._tests = tests
         self._defaults = defaults
         self._examples: dict[Kind, Finding] = {}  # the shortest so far
-        self._printed_lengths: dict[Kind, int] = {}  # of the first script
+        self._printed_scripts: set[tuple[bytes, ...]] = set()
         self._crash_errors: set[str] = set()  # those that were printed
 
     def add_failure(self, finding: Finding, source: Source) -> None:
@@ -55,12 +55,12 @@ class SearchReport:
             self._print_saved(self._save(finding, name), is_first)
 
     def add_shrunk(self, finding: Finding) -> None:
-        """Save the result of shrinking under the name of its kind. Print its script if that has become shorter."""
+        """Save the result of shrinking under the name of its kind. Print its script, unless that was shown before."""
         finding = self._save(finding)
-        if finding.length < self._printed_lengths[finding.kind]:
-            _print(describe(finding, f" in a shorter script{_saved_as(finding)}"))
-        else:
+        if finding.trial.case.script in self._printed_scripts:
             _print([headline(finding, _saved_as(finding)), *remarks(finding)])
+        else:
+            _print(describe(finding, f" after shrinking{_saved_as(finding)}"))
 
     def summary(self, seed: int, replay_command: str) -> Iterator[str]:
         """Yield a line for each kind of failure, and the command that replays the shortest script."""
@@ -80,7 +80,7 @@ class SearchReport:
         location = f" in {printable(finding.trial.case.name, 500)}{_saved_as(finding)}"
         error = " ".join(notes_of_stderr(finding.trial.run))
         if is_first:
-            self._printed_lengths[finding.kind] = finding.length
+            self._printed_scripts.add(finding.trial.case.script)
             _print(describe(finding, location))
         elif finding.kind is Kind.CRASH and error in self._crash_errors:
             _print([headline(finding, location)])

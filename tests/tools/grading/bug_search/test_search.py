@@ -76,7 +76,7 @@ def test_shrinking_runs_out_of_time(report: SearchReport, capsys: pytest.Capture
         search.run_suite([case("test", "joinServer 0; stabilize")])
     printed = capsys.readouterr().out
     assert "Shrinking ran out of time" in printed
-    assert printed.count("  stabilize\n") == 1, "a script that is no shorter is not shown again"
+    assert printed.count("  stabilize\n") == 1, "an unchanged script is not shown again"
 
 
 def test_failure_is_saved_while_an_earlier_test_still_runs(report: SearchReport, tmp_path: Path) -> None:
@@ -134,7 +134,7 @@ def test_flaky_script_is_rejected(report: SearchReport, tmp_path: Path, capsys: 
         search.run_suite([case("test", "joinServer 0; joinServer 1; stabilize")])
     printed = capsys.readouterr().out
     assert "stabilize" in (tmp_path / "failures" / "crash.txt").read_text()
-    assert "(reproduced 10 of 10 times) in a shorter script" in printed and "out of time" not in printed
+    assert "(reproduced 10 of 10 times) after shrinking" in printed and "out of time" not in printed
     assert any(path.is_file() for path in tmp_path.iterdir()), "no flaky script was tried"
 
 
