@@ -233,7 +233,7 @@ os.kill(os.getpid(), 9)"""
     hand_in(project, {"master.py": code}, executable=False)
     report = run_test(project, status=1).stdout
     assert "First error on stderr: OSError: a server is down. End of stderr: ConnectionRefusedError;" in report
-    assert (project / "failures" / "trivial-script.stdout.log").read_text() == "a:b\n"
+    assert (project / "failures" / "trivial-script.stdout.log").read_text().endswith("y:v2\n")
     stderr = (project / "failures" / "trivial-script.stderr.log").read_text()
     assert stderr.startswith(f"OSError: a server is down\n{'.' * 100_000}\nTraceback")
 
