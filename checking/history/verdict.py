@@ -157,7 +157,7 @@ def _add_line(checker: Checker, line: int, raw: bytes) -> None:
         raise UnknownVerdictError(f"line {line} is not JSON") from None
     if defect := find_defect(entry):
         if name := unknown_command(entry):
-            raise UnknownVerdictError(f"line {line}: unknown command {name}; only Daadkvs's commands can be checked")
+            raise UnknownVerdictError(f"line {line}: unknown command {name}; the checker knows only the built-in ones")
         raise UnknownVerdictError(f"line {line}: malformed entry: {defect}")
     try:
         checker.add(line, entry)
