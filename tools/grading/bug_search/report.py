@@ -1,103 +1,140 @@
-"""Printing the findings of a search."""
+"""Saving and printing each finding as soon as it is made, with a progress bar in between and a summary at the end."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Literal
 
-from base.system.display import printable
-from tools.grading.bug_search.runner import Trial
-from tools.grading.bug_search.search import STDIN_HINT, Finding
-from tools.grading.judging.excerpts import relevant_lines
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
-from tools.grading.judging.output import ParsedOutput, read_lines
-from tools.grading.judging.patterns import resemble_answers
-from tools.grading.judging.verdict import check_run
-from tools.grading.running.program import RunResult
+from base.system.display import listed, printable
+from control.console import signals
+from control.console.output import terminal
+from tools.grading.bug_search.descriptions import describe, explanation, headline, remarks
+from tools.grading.bug_search.finding import Finding, by_length
+from tools.grading.bug_search.replay import with_header
+from tools.grading.bug_search.saving import save
+from tools.grading.judging.case import Case
+from tools.grading.judging.crashes import notes_of_stderr
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.settings import CaseSettings
 
-_MAX_RAW_LINES = 12
-_MAX_WIDTH = 60
+Source = Literal["trivial script", "test", "random script", "script"]
+"""Where a script comes from, as the summary calls it. A plain "script" is one that is replayed."""
 
-_EXPECTED_FORM = (
-    "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
-    "each printStore, and nothing else."
-)
-
-
-def describe(finding: Finding, location: str) -> Iterator[str]:
-    """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
-    violation, (case, run, _) = finding.violation, finding.trial
-    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
-    yield f"{violation.kind.headline}{frequency}{location}"
-    yield _explanation(violation, run)
-    if run.hint not in violation.message:
-        yield run.hint
-    if finding.repetitions > 1 and not finding.reproduced:
-        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
-    if violation.kind is Kind.MISSING_ERR_DEP:
-        yield "If your course accepts ERR_KEY here, add --allow-err-key."
-    yield ""
-    yield from _script(finding)
-    output = ParsedOutput(case, run.stdout)
-    if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
-        yield from _excerpt("Its output:", output.raw, violation.output_line)
-        yield ""
-        yield _EXPECTED_FORM
-        if not output.answers and not resemble_answers(case, output.raw + read_lines(run.stderr)):
-            yield STDIN_HINT
-    if violation.kind is Kind.FORMAT or violation.unanswered:
-        stderr = read_lines(run.stderr)
-        if len(stderr) > 1:  # the explanation quotes a single line
-            yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
-    if finding.out_of_time:
-        yield ""
-        yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
+_BAR_WIDTH = 20
 
 
-def summarize(trial: Trial, name: str) -> Iterator[str]:
-    """Yield the *name* of a failed test, and explain its first violation of each kind."""
-    yield printable(name, 500)
-    for violation in filter(None, map(trial.violation, dict.fromkeys(found.kind for found in trial.mark.violations))):
-        yield f"  {violation.kind.headline}: {_explanation(violation, trial.run)}"
+class SearchReport:
+    """The output of one search or replay."""
+
+    def __init__(self, folder: Path, tests: Sequence[Case], defaults: CaseSettings) -> None:
+        """Save failures in *folder*. The *tests* and the *defaults* have the settings that a replay needs."""
+        self.runs: Counter[Source] = Counter()
+        self.failures: defaultdict[Kind, Counter[Source]] = defaultdict(Counter)
+        self.save_error = ""  # the first one
+        self._folder = folder
+        self._tests = tests
+        self._defaults = defaults
+        self._examples: dict[Kind, Finding] = {}  # the shortest so far
+        self._printed_scripts: set[tuple[bytes, ...]] = set()
+        self._crash_errors: set[str] = set()  # those that were printed
+
+    def add_failure(self, finding: Finding, source: Source) -> None:
+        """Count a failure. Unless it is replayed, save it under the name of its script.
+
+        Hundreds of random scripts can fail, so all but the first of each kind are only counted.
+        """
+        name, is_first = finding.trial.case.name, finding.kind not in self.failures
+        self.failures[finding.kind][source] += 1
+        if source == "script":
+            self._keep_if_shortest(finding._replace(path=name))
+            _print(describe(finding, f" in {printable(name, 500)}"))
+        elif is_first or source != "random script":
+            self._print_saved(self._save(finding, name), is_first)
+
+    def add_shrunk(self, finding: Finding) -> None:
+        """Save the result of shrinking under the name of its kind. Print its script, unless that was shown before."""
+        finding = self._save(finding)
+        if finding.trial.case.script in self._printed_scripts:
+            _print([headline(finding, _saved_as(finding)), *remarks(finding)])
+        else:
+            _print(describe(finding, f" after shrinking{_saved_as(finding)}"))
+
+    def summary(self, seed: int, replay_command: str) -> Iterator[str]:
+        """Yield a line for each kind of failure, and the command that replays the shortest script."""
+        examples = sorted(self._examples.values(), key=by_length)
+        found = f"{_counted(len(examples), 'kind')} of failure" if examples else "no violation"
+        scope = f" in {_counted_sources(self.runs)}" if self.runs else ""
+        seed_note = f" (--seed {seed})" if self.runs["random script"] else ""
+        yield f"Found {found}{scope}{seed_note}{':' if examples else '.'}"
+        for example in examples:
+            reference = f", see {printable(example.path, 500)}" if example.path else ""
+            yield f"  {example.title}: {_counted_sources(self.failures[example.kind])}{reference}"
+        if paths := [example.path for example in examples if example.path]:
+            yield f"Fix this one first: {replay_command} {printable(shlex.quote(paths[0]), 500)}"
+
+    def _print_saved(self, finding: Finding, is_first: bool) -> None:
+        """Explain a failure. Show only the first script of each kind, and quote each error of a crash only once."""
+        location = f" in {printable(finding.trial.case.name, 500)}{_saved_as(finding)}"
+        error = " ".join(notes_of_stderr(finding.trial.run))
+        if is_first:
+            self._printed_scripts.add(finding.trial.case.script)
+            _print(describe(finding, location))
+        elif finding.kind is Kind.CRASH and error in self._crash_errors:
+            _print([headline(finding, location)])
+        else:
+            _print([headline(finding, location), explanation(finding)])
+        if finding.kind is Kind.CRASH:
+            self._crash_errors.add(error)
+
+    def _save(self, finding: Finding, name: str = "") -> Finding:
+        """Return the finding with the line numbers of its file, and with that file's path if it could be written."""
+        signals.block()
+        try:
+            finding = with_header(finding, self._tests, self._defaults)
+            finding = finding._replace(path=str(save(finding, self._folder, name)))
+        except OSError as error:
+            self.save_error = self.save_error or f"{error.filename or self._folder}: {error.strerror}"
+        finally:
+            self._keep_if_shortest(finding)
+            signals.unblock()
+        return finding
+
+    def _keep_if_shortest(self, finding: Finding) -> None:
+        self._examples[finding.kind] = min(finding, self._examples.get(finding.kind, finding), key=by_length)
 
 
-def _explanation(violation: RunViolation, run: RunResult) -> str:
-    message = printable(violation.message, 2000)
-    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # the cause is known
+def show_progress(share: float, activity: str) -> None:
+    """Draw the progress bar, if stderr is a terminal. *share* is how much of the current activity is done."""
+    bar = f"{share:4.0%} |{'#' * int(share * _BAR_WIDTH):{_BAR_WIDTH}}| {activity}"
+    # The cursor returns to the start of the line, where a reader of stdout such as tee may print next.
+    _draw(bar[: terminal.size(2).columns - 1] + "\r")
 
 
-def _script(finding: Finding) -> Iterator[str]:
-    """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
-    violation, (case, run, _) = finding.violation, finding.trial
-    answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
-    finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
-    relevant = set(relevant_lines(case, violation))
-    shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
-    width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
-    yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
-    for number, line in shown.items():
-        answer = "  ".join(map(printable, answers.get(number, ())))
-        if number == violation.unanswered:
-            answer = "(no answer)"
-        elif not answer and number in answers and finished:
-            answer = "(empty)"
-        elif len(line) > _MAX_WIDTH:
-            answer = answer or f"({len(line):,} characters)"
-        marker = ">" if number in violation.at_fault else " "
-        yield f"{marker}{number:3}  {printable(line, _MAX_WIDTH):{width}}   {answer}".rstrip()
-    if len(shown) < len(case.script):
-        yield f"      ({len(shown)} of the script's {len(case.script):,} lines are shown)"
+def hide_progress() -> None:
+    """Erase the progress bar."""
+    _draw("")
 
 
-def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:
-    """Yield the first lines of an output, or those up to the *marked* one, which counts from 1."""
-    if not lines:
-        return
-    yield ""
-    yield title
-    start = max(0, marked - _MAX_RAW_LINES)
-    if start:
-        yield "      ..."
-    for number, line in enumerate(lines[start : start + _MAX_RAW_LINES], start + 1):
-        yield f"{'>' if number == marked else ' '}     {printable(line, 100)}"
-    if start + _MAX_RAW_LINES < len(lines):
-        yield "      ..."
+def _draw(text: str) -> None:
+    if terminal.supports_ansi(2):
+        terminal.draw(2, terminal.ERASE_LINE + text)
+
+
+def _print(lines: Iterable[str]) -> None:
+    hide_progress()
+    print("\n".join(lines), end="\n\n", flush=True)
+
+
+def _saved_as(finding: Finding) -> str:
+    return f", saved as {printable(finding.path, 500)}" if finding.path else ""
+
+
+def _counted_sources(counts: Counter[Source]) -> str:
+    return listed(_counted(number, source) for source, number in counts.items())
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -1,0 +1,106 @@
+"""Describing a finding as text: its headline, its explanation, and its script with the program's answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from base.system.display import printable
+from tools.grading.bug_search.finding import Finding
+from tools.grading.judging.excerpts import relevant_lines
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.output import ParsedOutput, read_lines
+from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.verdict import check_run
+
+STDIN_HINT = "The script comes on stdin, not as a file argument."
+
+_MAX_RAW_LINES = 12
+_MAX_WIDTH = 60
+
+_EXPECTED_FORM = (
+    "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
+    "each printStore, and nothing else."
+)
+
+
+def describe(finding: Finding, location: str) -> Iterator[str]:
+    """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
+    violation, (case, run, _) = finding.violation, finding.trial
+    yield headline(finding, location)
+    yield explanation(finding)
+    if run.hint not in violation.message:
+        yield run.hint
+    yield from remarks(finding)
+    if violation.kind is Kind.MISSING_ERR_DEP:
+        yield "If your course accepts ERR_KEY here, add --allow-err-key."
+    yield ""
+    yield from _script(finding)
+    output = ParsedOutput(case, run.stdout)
+    if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
+        yield from _excerpt("Its output:", output.raw, violation.output_line)
+        yield ""
+        yield _EXPECTED_FORM
+        if not output.answers and not resemble_answers(case, output.raw + read_lines(run.stderr)):
+            yield STDIN_HINT
+    if violation.kind is Kind.FORMAT or violation.unanswered:
+        stderr = read_lines(run.stderr)
+        if len(stderr) > 1:  # the explanation quotes a single line
+            yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
+
+
+def headline(finding: Finding, location: str) -> str:
+    """Name the kind of failure, and say how often it was reproduced. *location* ends the line."""
+    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
+    return f"{finding.title}{frequency}{location}"
+
+
+def explanation(finding: Finding) -> str:
+    """Return the checker's message, without its guess at a cause if a taken port is known to be the cause."""
+    message = printable(finding.violation.message, 2000)
+    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if finding.trial.run.port_taken else message
+
+
+def remarks(finding: Finding) -> Iterator[str]:
+    """Yield the conclusions from shrinking and repeating the script."""
+    if finding.repetitions > 1 and not finding.reproduced:
+        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
+    if finding.out_of_time:
+        yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
+
+
+def _script(finding: Finding) -> Iterator[str]:
+    """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
+    violation, (case, run, _) = finding.violation, finding.trial
+    answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
+    finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds
+    relevant = set(relevant_lines(case, violation))
+    shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
+    width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
+    yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
+    for number, line in shown.items():
+        answer = "  ".join(map(printable, answers.get(number, ())))
+        if number == violation.unanswered:
+            answer = "(no answer)"
+        elif not answer and number in answers and finished:
+            answer = "(empty)"
+        elif len(line) > _MAX_WIDTH:
+            answer = answer or f"({len(line):,} characters)"
+        marker = ">" if number in violation.at_fault else " "
+        yield f"{marker}{number:3}  {printable(line, _MAX_WIDTH):{width}}   {answer}".rstrip()
+    if len(shown) < len(case.script):
+        yield f"      ({len(shown)} of the script's {len(case.script):,} lines are shown)"
+
+
+def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:
+    """Yield the first lines of an output, or those up to the *marked* one, which counts from 1."""
+    if not lines:
+        return
+    yield ""
+    yield title
+    start = max(0, marked - _MAX_RAW_LINES)
+    if start:
+        yield "      ..."
+    for number, line in enumerate(lines[start : start + _MAX_RAW_LINES], start + 1):
+        yield f"{'>' if number == marked else ' '}     {printable(line, 100)}"
+    if start + _MAX_RAW_LINES < len(lines):
+        yield "      ..."
