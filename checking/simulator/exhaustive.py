@@ -34,7 +34,7 @@ MAX_ROUNDS = 50
 """The number of intervals within which gossip must stop."""
 
 
-class TopologyChange(NamedTuple):
+class TopologyCommand(NamedTuple):
     """A command that changes the topology, or the start of a stall. *ids* name one server, or the ends of a link."""
 
     name: Literal["joinServer", "killServer", "breakConnection", "createConnection", "stall"]
@@ -49,19 +49,19 @@ class InstantCluster(SimulatedCluster):
         self.script: list[str] = []
         self._logs: dict[int, MemoryLog] = defaultdict(MemoryLog)
 
-    def changes(self, max_stalls: int) -> Iterator[TopologyChange]:
+    def changes(self, max_stalls: int) -> Iterator[TopologyCommand]:
         """Yield every change that is possible on `SERVERS`."""
         links = [*combinations(sorted(self.peers), 2)]
         for server in SERVERS:
-            yield TopologyChange("killServer" if server in self.peers else "joinServer", (server,))
+            yield TopologyCommand("killServer" if server in self.peers else "joinServer", (server,))
         for ends in links:
-            yield TopologyChange("breakConnection" if self.links.are_linked(*ends) else "createConnection", ends)
+            yield TopologyCommand("breakConnection" if self.links.are_linked(*ends) else "createConnection", ends)
         if len(self.stalls) < max_stalls:
             for ids in (*combinations(sorted(self.peers), 1), *links):
                 if frozenset(ids) not in self.stalls:
-                    yield TopologyChange("stall", ids)
+                    yield TopologyCommand("stall", ids)
 
-    def execute(self, change: TopologyChange) -> None:
+    def execute(self, change: TopologyCommand) -> None:
         """Make a change, and fail the exchanges on links that it removes."""
         self.script.append(" ".join((change.name, *map(str, change.ids))))
         match change.name:
@@ -156,7 +156,7 @@ def router_limits(few_neighbours: int, max_children: int = 2) -> Iterator[None]:
 
 
 def search(
-    depth: int, *, with_data: bool, gossip_between: bool, max_stalls: int = 0, prefix: Iterable[TopologyChange] = ()
+    depth: int, *, with_data: bool, gossip_between: bool, max_stalls: int = 0, prefix: Iterable[TopologyCommand] = ()
 ) -> int:
     """Check every sequence of up to *depth* changes after *prefix*, and return the number of distinct states.
 
@@ -164,7 +164,7 @@ def search(
     InvariantError with a shortest failing sequence.
     """
 
-    def advance(state: InstantCluster, change: TopologyChange) -> None:
+    def advance(state: InstantCluster, change: TopologyCommand) -> None:
         state.execute(change)
         if with_data and len(state.script) == 1:
             state.put(*change.ids)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from checking.simulator.exhaustive import TopologyChange, router_limits, search
+from checking.simulator.exhaustive import TopologyCommand, router_limits, search
 
 
-def joins(*servers: int) -> list[TopologyChange]:
-    return [TopologyChange("joinServer", (server,)) for server in servers]
+def joins(*servers: int) -> list[TopologyCommand]:
+    return [TopologyCommand("joinServer", (server,)) for server in servers]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_large_partition_survives_one_stall(gossip_between: bool) -> None:
 
 def test_joins_bridge_partitions() -> None:
     """Server 4 believes that it is alone, and its place in the overlay changes before anyone has contacted it."""
-    prefix = [*joins(4, 1), TopologyChange("breakConnection", (1, 4)), *joins(2, 3, 0)]
-    prefix += [TopologyChange("breakConnection", (1, 3)), TopologyChange("breakConnection", (0, 2))]
+    prefix = [*joins(4, 1), TopologyCommand("breakConnection", (1, 4)), *joins(2, 3, 0)]
+    prefix += [TopologyCommand("breakConnection", (1, 3)), TopologyCommand("breakConnection", (0, 2))]
     with router_limits(0, max_children=64):
         assert search(1, with_data=False, gossip_between=False, max_stalls=1, prefix=prefix) > 20

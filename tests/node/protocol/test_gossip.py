@@ -16,7 +16,7 @@ from support.graphs import graph_of, irregular_graph
 from base.formats.messages import Operation
 from base.formats.wal import StorageError
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog
-from checking.simulator.exhaustive import InstantCluster, TopologyChange
+from checking.simulator.exhaustive import InstantCluster, TopologyCommand
 from checking.simulator.measurements import TOPOLOGIES, TimedCluster, measure_gossip, topology
 from model import Model
 from node.protocol.peer import Exchange
@@ -34,7 +34,7 @@ class Cluster(InstantCluster):
         self.stalls_fail = False
         self.exchanges: list[tuple[int, int]] = []
         for server in graph:
-            self.execute(TopologyChange("joinServer", (server,)))
+            self.execute(TopologyCommand("joinServer", (server,)))
         for one, other in combinations(graph, 2):
             if other not in graph[one]:
                 self.unlink(one, other)
@@ -141,11 +141,11 @@ def test_partition_that_becomes_small_uses_every_link() -> None:
     for server in range(3, 11):
         cluster.unlink(2, server)
     cluster.stalls = {frozenset({0}), frozenset({1})}
-    cluster.execute(TopologyChange("joinServer", (11,)))
+    cluster.execute(TopologyCommand("joinServer", (11,)))
     cluster.run(3)
     assert 11 not in cluster.peers[2].router.table
     for server in range(3, 11):
-        cluster.execute(TopologyChange("killServer", (server,)))
+        cluster.execute(TopologyCommand("killServer", (server,)))
     cluster.run(1)
     assert cluster.spread(2, 1) == {2: 0, 11: 1}
 
@@ -194,7 +194,7 @@ def test_join_of_empty_cluster_contacts_two_servers(size: int) -> None:
     cluster = Cluster(topology("mesh", size))
     cluster.converge()
     cluster.exchanges.clear()
-    cluster.execute(TopologyChange("joinServer", (size,)))
+    cluster.execute(TopologyCommand("joinServer", (size,)))
     cluster.converge()
     assert len(cluster.exchanges) == 4, "two requests each, the second with the new entry"
     assert cluster.spread(5, 5).keys() == cluster.peers.keys()
@@ -287,11 +287,11 @@ def test_cancelled_rounds_lose_nothing(seed: int) -> None:
     for _ in range(12):
         for one, other in (rng.sample(range(size), 2) for _ in range(rng.randrange(5))):
             if one not in cluster.peers:
-                cluster.execute(TopologyChange("joinServer", (one,)))
+                cluster.execute(TopologyCommand("joinServer", (one,)))
             elif other in cluster.peers:
                 toggle = "breakConnection" if cluster.links.are_linked(one, other) else "createConnection"
                 cluster.execute(
-                    rng.choice([TopologyChange(toggle, (one, other)), TopologyChange("killServer", (one,))])
+                    rng.choice([TopologyCommand(toggle, (one, other)), TopologyCommand("killServer", (one,))])
                 )
         cluster.put(rng.choice([*cluster.peers]))
         cluster.run(rng.randrange(2))
