@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from support import forking
 
 from base.diagnostics.tracing import read_run
-from control.explain import format_value
+from control.why.explain import format_value
 from daadkvs import Run, Text
 from scripts.dev.driver import ROOT, wait_until
 from tools.report.builder import build_timeline

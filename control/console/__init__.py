@@ -1,4 +1,4 @@
 """A run from start to end: its options and signals, what a user types, and what is printed.
 
-May import: base/, control/*.py, control/language/, node/protocol/, vector_clock.py.
+May import: base/, control/*.py, control/language/, control/why/, node/protocol/, vector_clock.py.
 """

@@ -5,14 +5,14 @@ from mutants.mutant import Mutant, fails
 MUTANTS = [
     Mutant(
         "an unresponsive server is assumed to be empty",
-        "control/explain.py",
+        "control/why/explain.py",
         "unresponsive=overview.links.keys() - replied,",
         "",
-        fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
+        fails("control/why/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
         "a later write is taken for the required one",
-        "control/whereabouts.py",
+        "control/why/whereabouts.py",
         """        elif write.timestamp == required:
             what = "the write\"""",
         """        elif write.timestamp >= required:

@@ -14,7 +14,7 @@ from typing import Any
 
 from base.formats.omissions import excerpts, first_difference
 from base.system.display import SHOWN_BYTES, shown
-from control.explain import format_key, format_value
+from control.why.explain import format_key, format_value
 from tools.report.timeline import RunTimeline, ScriptLine, StoreChange
 
 MAX_ALIGNED_LINES = 3_000

@@ -1,6 +1,6 @@
 """Explain the outcome of each put and get in a timeline.
 
-For a get, this module only collects the facts. The sentences come from control/explain.py, as they do at the prompt.
+For a get, this module only collects the facts. The sentences come from control/why/explain.py, as at the prompt.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import assert_never
 from base.formats.causes import Cause
 from base.formats.commands import Command
 from base.system.display import capital
-from control.explain import Dependency, GetFacts, explain
-from control.replication_record import Transfer, may_have_carried
-from control.whereabouts import Cite, DataLoss, HeldWrite, Outage, Whereabouts, cite_from, in_line
+from control.why.explain import Dependency, GetFacts, explain
+from control.why.replication_record import Transfer, may_have_carried
+from control.why.whereabouts import Cite, DataLoss, HeldWrite, Outage, Whereabouts, cite_from, in_line
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
 
 

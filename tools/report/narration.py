@@ -7,8 +7,8 @@ from typing import assert_never
 
 from base.formats.commands import Command
 from base.system.display import capital, listed, shown
-from control.explain import format_key, format_value
-from control.whereabouts import in_line
+from control.why.explain import format_key, format_value
+from control.why.whereabouts import in_line
 from tools.report.siblings import describe_conflict, list_some, list_values
 from tools.report.timeline import FAILURES, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 

@@ -46,7 +46,6 @@ from control.console.output.streams import hidden_when_writing
 from control.console.output.text_output import PromptOutput, coloured
 from control.console.output.versions import versions_to_lines
 from control.console.runners.command_runner import CommandRunner
-from control.explain import SessionTracker
 from control.language import grammar
 from control.language.line_reader import CUT_LINE
 from control.language.script_reader import ScriptStep, parse_step
@@ -54,6 +53,7 @@ from control.membership import Overview
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable
 from control.settings import input_files
+from control.why.explain import SessionTracker
 
 if TYPE_CHECKING:
     from control.console.interactive.line_editor import LineEditor

@@ -30,10 +30,10 @@ from control.console.output.status import count_missing
 from control.console.output.streams import OutputClosedError, write_all
 from control.console.output.text_output import TrackedOutput
 from control.console.output.versions import versions_to_json
-from control.explain import SessionTracker
 from control.language.grammar import UncertainPutError, data_field_names
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
+from control.why.explain import SessionTracker
 
 FORMAT = 1
 """The version of this format, in the first object of each run."""

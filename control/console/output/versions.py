@@ -11,7 +11,7 @@ from base.formats.messages import BriefWrite, ServerChanges, SessionState, shown
 from base.system.display import SHOWN_BYTES
 from base.system.text import to_text
 from control.cluster import Cluster
-from control.explain import format_key, format_value
+from control.why.explain import format_key, format_value
 from vector_clock import Replica, VectorClock, Version, clock_of
 
 RESTART_MARKS = ("", "′", "″", "‴")

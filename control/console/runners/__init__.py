@@ -1,4 +1,4 @@
 """Running one command or a whole script, and recording and printing the results.
 
-May import: base/, control/*.py, control/console/output/, control/language/, node/protocol/.
+May import: base/, control/*.py, control/console/output/, control/language/, control/why/, node/protocol/.
 """

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from base.diagnostics.tracing import TraceError, read_run
 from base.environment import ROOT
-from control.explain import describe_unconstrained
+from control.why.explain import describe_unconstrained
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import MASTER, RunTimeline, TimelineWrite

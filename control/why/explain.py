@@ -19,8 +19,8 @@ from base.formats.messages import EMPTY_CONTEXT, BriefWrite, CommandOutcome, NoV
 from base.formats.omissions import abridged
 from base.rpc.errors import CallError
 from base.system.display import SHOWN_BYTES, capital, listed, shown
-from control.replication_record import ReplicationRecord, Transfer
-from control.whereabouts import Cite, HeldWrite, Outage, Whereabouts, cite_from, in_line, line_of, locate
+from control.why.replication_record import ReplicationRecord, Transfer
+from control.why.whereabouts import Cite, HeldWrite, Outage, Whereabouts, cite_from, in_line, line_of, locate
 
 if TYPE_CHECKING:
     from control.inspector import Inspector

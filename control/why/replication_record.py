@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import NamedTuple
 
-from control.whereabouts import DataLoss, HeldWrite
+from control.why.whereabouts import DataLoss, HeldWrite
 
 MAX_PUTS = 100_000
 """The number of recent puts whose client and line are remembered."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from base.formats.commands import Command
 from base.formats.messages import Done, NoValue, Stored, Value
-from control.explain import Explanations, SessionTracker
 from control.membership import ClientOverview, Overview
+from control.why.explain import Explanations, SessionTracker
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 HERE = "line 9"
