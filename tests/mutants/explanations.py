@@ -5,10 +5,10 @@ from mutants.mutant import Mutant, fails
 MUTANTS = [
     Mutant(
         "an unresponsive server is assumed to be empty",
-        "control/why/explain.py",
+        "control/why/tracker.py",
         "unresponsive=overview.links.keys() - replied,",
         "",
-        fails("control/why/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
+        fails("control/why/test_tracker.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
         "a later write is taken for the required one",

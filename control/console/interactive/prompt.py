@@ -53,7 +53,7 @@ from control.membership import Overview
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable
 from control.settings import input_files
-from control.why.explain import SessionTracker
+from control.why.tracker import SessionTracker
 
 if TYPE_CHECKING:
     from control.console.interactive.line_editor import LineEditor

@@ -33,7 +33,7 @@ from control.console.output.versions import versions_to_json
 from control.language.grammar import UncertainPutError, data_field_names
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
-from control.why.explain import SessionTracker
+from control.why.tracker import SessionTracker
 
 FORMAT = 1
 """The version of this format, in the first object of each run."""

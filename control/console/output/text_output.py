@@ -21,7 +21,7 @@ from control.language.script_reader import ScriptStep
 from control.membership import Overview
 
 if TYPE_CHECKING:
-    from control.why.explain import Answered, SessionTracker
+    from control.why.tracker import Answered, SessionTracker
 
 COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
 RESET_COLOUR = "\x1b[0m"
@@ -183,7 +183,7 @@ class PromptOutput(TrackedOutput):
         gossip_state: Callable[[], str],
     ) -> None:
         """Create the output. Answers for a terminal pass through *until_interrupted*, which may drop their end."""
-        from control.why.explain import Explanations  # scripts start faster without it
+        from control.why.recent_gets import Explanations  # scripts start faster without it
 
         super().__init__(tracker)
         self._until_interrupted = until_interrupted

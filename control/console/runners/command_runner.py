@@ -49,7 +49,7 @@ class CommandRunner:
         arguments, version = self.arguments, self.version
         if arguments.json:
             from control.console.output.json_output import JsonOutput
-            from control.why.explain import SessionTracker
+            from control.why.tracker import SessionTracker
 
             self.output = JsonOutput(SessionTracker(lambda: self.cluster.inspector))
         header = {"version": version}

@@ -5,7 +5,8 @@ from __future__ import annotations
 from base.formats.commands import Command
 from base.formats.messages import Done, NoValue, Stored, Value
 from control.membership import ClientOverview, Overview
-from control.why.explain import Explanations, SessionTracker
+from control.why.recent_gets import Explanations
+from control.why.tracker import SessionTracker
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 HERE = "line 9"

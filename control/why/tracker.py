@@ -1,0 +1,212 @@
+"""Collect the facts about a get in a running master.
+
+The master knows only the outcomes of commands, and what the running servers hold just after the get. No other command
+may change a store in between, so a get that returns ERR_DEP runs alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from base.formats.commands import Command
+from base.formats.messages import EMPTY_CONTEXT, BriefWrite, CommandOutcome, NoValue, Stored, Value, shown_once
+from base.rpc.errors import CallError
+from control.why.explain import Dependency, GetFacts, explain, format_key, format_value
+from control.why.replication_record import ReplicationRecord, Transfer
+from control.why.whereabouts import HeldWrite, Outage, Whereabouts, cite_from
+
+if TYPE_CHECKING:
+    from control.inspector import Inspector
+
+MAX_VALUE_BYTES = 1000
+"""How much of a sibling's value is fetched, which is more than is shown."""
+
+
+class Answered(NamedTuple):
+    """A get that has returned a value or ERR_KEY, and what the session required before."""
+
+    command: Command
+    outcome: Value | NoValue
+    where: str
+    dependency: Dependency | None
+    interrupted: Sequence[tuple[Command, str]]
+
+
+class SessionTracker:
+    """Tracks what each session has written and read. It must be given every outcome, in execution order."""
+
+    def __init__(self, inspector: Callable[[], Inspector], is_prompt: bool = False) -> None:
+        """Create a tracker. A line without a file was typed if *is_prompt*, and otherwise came from standard input."""
+        self._inspector = inspector
+        self._is_prompt = is_prompt
+        self._sessions: dict[int, dict[bytes, Dependency]] = {}
+        self._interrupted: dict[int, dict[bytes, list[tuple[Command, str]]]] = {}  # by client and key
+        self._outages: dict[int, tuple[Outage, int]] = {}  # each with the timestamp of the last put before it
+        self._record = ReplicationRecord()
+        self._just_died: list[int] = []  # since the last successful command
+
+    def done(self, command: Command, outcome: CommandOutcome, where: str) -> None:
+        """Record the outcome of the command at *where*."""
+        if command.name == "killServer":
+            self._stopped(command.ids[0], Outage(killed=True, where=where))
+        elif command.name == "stabilize":
+            if self._just_died:  # it may have passed writes on first
+                self.replication_failed(command)
+            self._record.transferred(Transfer.within(self._inspector().overview().partitions()))
+        elif command.name == "gossip":
+            self._record.transferred(Transfer.between(command.ids[0], command.ids[1]))
+        elif command.name == "joinServer" and command.ids[0] in self._outages:
+            self._restarted(command.ids[0], where)
+        elif isinstance(outcome, Stored):
+            write = self._record_put(command, outcome.timestamp, where, (outcome.server, *self._just_died))
+            self._observe(command, Dependency(write.value, write.timestamp, is_own=True, where=where))
+        elif isinstance(outcome, Value):
+            write = self._write_at(outcome.value, outcome.timestamp)
+            self._record.held(command.key, outcome.server, write)
+            self._observe(command, Dependency(write.value, write.timestamp, is_own=False, where=where))
+        if isinstance(outcome, Stored | Value | NoValue):  # the outcome shows what the session requires now
+            self._interrupted.get(command.ids[0], {}).pop(command.key, None)
+        self._just_died.clear()
+
+    def interrupted(self, command: Command, where: str) -> None:
+        """Record a command that the master stopped waiting for. A kill is then forced, and any other may still run."""
+        if command.name == "killServer":
+            self._stopped(command.ids[0], Outage(killed=True, where=where))
+        elif command.name in ("put", "get"):
+            self._interrupted.setdefault(command.ids[0], {}).setdefault(command.key, []).append((command, where))
+        if command.name == "put":
+            self._record.interrupted_put(command.key)
+
+    def replication_failed(self, command: Command) -> None:
+        """Record a failed `stabilize` or `gossip`, which may have moved some writes."""
+        overview = self._inspector().overview()
+        if command.name == "stabilize":
+            self._record.transferred(Transfer.within([list(overview.servers)], is_certain=False))
+        elif self._just_died or command.ids[0] in overview.links.get(command.ids[1], ()):  # or it never began
+            self._record.transferred(Transfer.between(command.ids[0], command.ids[1], is_certain=False))
+
+    def uncertain(self, command: Command, timestamp: int, where: str) -> None:
+        """Record a put that may or may not have been stored."""
+        self._record_put(command, timestamp, where, ())
+
+    def died(self, node_id: int) -> None:
+        """Record that a server or client died. A client's session dies with it."""
+        self._sessions.pop(node_id, None)
+        self._interrupted.pop(node_id, None)
+        self._stopped(node_id, Outage())
+        self._just_died.append(node_id)
+
+    def _stopped(self, node_id: int, outage: Outage) -> None:
+        self._outages[node_id] = outage, self._record.latest_put
+
+    def _restarted(self, server: int, where: str) -> None:
+        """Ask a server what it has recovered. Nothing else would show that its folder has been replaced."""
+        writes = self._siblings([server], key=None, max_value_bytes=0).get(server)
+        winners = None if writes is None else {write.key: write.version.timestamp for write in reversed(writes)}
+        self._record.restarted(server, where, winners)
+
+    def _record_put(self, put: Command, timestamp: int, where: str, servers: tuple[int, ...]) -> HeldWrite:
+        write = HeldWrite(format_value(put.value), timestamp, put.ids[0], where)
+        self._record.put(put.key, write, servers)
+        return write
+
+    def _observe(self, command: Command, dependency: Dependency) -> None:
+        session = self._sessions.setdefault(command.ids[0], {})
+        if command.key not in session or session[command.key].timestamp != dependency.timestamp:
+            session[command.key] = dependency  # a repeated read keeps the first line
+
+    def _session(self, get: Command) -> tuple[Dependency | None, Sequence[tuple[Command, str]]]:
+        """Return what a session requires of a get, and its commands on that key whose outcome is unknown."""
+        client = get.ids[0]
+        return self._sessions.get(client, {}).get(get.key), self._interrupted.get(client, {}).get(get.key, ())
+
+    def _facts(
+        self, get: Command, where: str, dependency: Dependency | None, interrupted: Sequence[tuple[Command, str]]
+    ) -> GetFacts:
+        cite = partial(cite_from, where, is_prompt=self._is_prompt)
+        return GetFacts(get.ids[0], format_key(get.key), dependency, [], cite=cite, interrupted=interrupted)
+
+    def answered(self, command: Command, outcome: Value | NoValue, where: str) -> Answered:
+        """Prepare `why_answered`, which few gets need. Call this before `done` adds the read to the session."""
+        return Answered(command, outcome, where, *self._session(command))
+
+    def why_answered(self, get: Answered) -> list[str]:
+        """Explain the last command. Queries the servers whose answers were rejected, and one that has siblings."""
+        command, outcome = get.command, get.outcome
+        facts = self._facts(command, get.where, get.dependency, get.interrupted)
+        servers = self._inspector().servers_of(facts.client)
+        rejected = servers[: servers.index(outcome.server)] if outcome.server in servers else []  # it may have died
+        has_siblings = isinstance(outcome, Value) and outcome.has_siblings
+        found = self._siblings(rejected + [outcome.server] * has_siblings, command.key)
+        held = {server: [self._from_brief(write) for write in writes] for server, writes in found.items()}
+        winner = self._write_at(outcome.value, outcome.timestamp) if isinstance(outcome, Value) else None
+        stale = [(server, next(iter(held[server]), None)) for server in rejected if server in held]
+        facts.asked = [*stale, (outcome.server, winner)]
+        if winner and winner.timestamp <= self._inspector().gossiped_until():
+            facts.gossiped_from = self._record.gossiped_from(winner.timestamp, outcome.server)
+        if held.get(outcome.server, [])[:1] == [winner]:
+            facts.losers = held[outcome.server][1:]
+        return list(explain(facts))
+
+    def why(self, command: Command, where: str) -> list[str]:
+        """Explain a get that has just returned ERR_DEP. Queries every server; returns [] after a malformed reply."""
+        inspector, facts = self._inspector(), self._facts(command, where, *self._session(command))
+        if (replies := inspector.current_values(command.key)) is None or not (facts.dependency or facts.interrupted):
+            return []
+        held = {server: reply and self._write_at(*reply) for server, reply in replies.items()}
+        facts.asked = [(server, held[server]) for server in inspector.servers_of(facts.client) if server in held]
+        facts.is_err_dep = True
+        if facts.dependency and not facts.interrupted:  # or the required write is unknown
+            required = facts.dependency.timestamp
+            running = {server: write for server, write in held.items() if write and write.timestamp >= required}
+            if not any(server in running for server, _ in facts.asked):  # or gossip has changed the stores since
+                facts.whereabouts = self._whereabouts(command.key, required, running, held.keys())
+        return list(explain(facts))
+
+    def _whereabouts(
+        self, key: bytes, required: int, running: dict[int, HeldWrite], replied: Iterable[int]
+    ) -> Whereabouts:
+        later = self._siblings([server for server, write in running.items() if write.timestamp > required], key)
+        overview, gossiped_until = self._inspector().overview(), self._inspector().gossiped_until()
+        stopped = {
+            server: self._outages.get(server, (Outage(), 0)) for server, pid in overview.servers.items() if pid is None
+        }
+        down = {
+            server: (write, stopped[server][0])
+            for server, write in self._record.winners(key, gossiped_until).items()
+            if server in stopped and write.timestamp >= required
+        }
+        losses = self._record.losses(key, required, gossiped_until)
+        found = Whereabouts(
+            running,
+            as_sibling=[one for one, writes in later.items() if any(w.version.timestamp == required for w in writes)],
+            down=down,
+            lost={server: loss for server, loss in losses.items() if server not in running and server not in down},
+            partitions=overview.partitions(),
+            unresponsive=overview.links.keys() - replied,
+            is_any_down=bool(stopped),
+        )
+        if not self._record.is_complete(required, gossiped_until):
+            is_old = self._record.write(required) is None
+            candidates = {server for server, (_, last_put) in stopped.items() if is_old or last_put >= required}
+            found.unknown = candidates - down.keys()
+        return found
+
+    def _siblings(
+        self, servers: Sequence[int], key: bytes | None, max_value_bytes: int = MAX_VALUE_BYTES
+    ) -> dict[int, list[BriefWrite]]:
+        """Return the siblings of a key, or of all keys, on those of the servers that answer. Each winner is first."""
+        try:
+            found = self._inspector().changes_since(dict.fromkeys(servers, EMPTY_CONTEXT), max_value_bytes, key)
+        except CallError:  # the next command reports a malformed reply
+            return {}
+        return {server: shown_once(changes.siblings) for server, changes in found.items()}
+
+    def _from_brief(self, write: BriefWrite) -> HeldWrite:
+        # The padding is not shown, but restores the size.
+        return self._write_at(write.value.ljust(write.size, b"."), write.version.timestamp)
+
+    def _write_at(self, value: bytes, timestamp: int) -> HeldWrite:
+        return self._record.write(timestamp) or HeldWrite(format_value(value), timestamp)
