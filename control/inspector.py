@@ -13,7 +13,7 @@ from control.concurrent_calls import gather, send_if_room
 from control.language.grammar import CommandError
 from control.membership import Membership, Overview
 from control.supervisor import Supervisor
-from vector_clock import VectorClock
+from vector_clock import Context, VectorClock
 
 
 class Inspector:
@@ -49,16 +49,24 @@ class Inspector:
             },
         )
 
-    def current_values(self, key: bytes) -> dict[int, tuple[bytes, int] | None] | None:
+    def context(self, server_id: int, seconds: float) -> Context | None:
+        """Return a server's context, or None if it is not running or does not answer within *seconds*."""
+        if server_id not in self._members.links:
+            return None
+        sent = self._supervisor.send_queries({server_id: Call(SERVER.exposed_context, b"")})
+        packed = gather(sent, Deadline(seconds)).answers.get(server_id)
+        return None if packed is None else unpack_context(packed)
+
+    def current_values(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
         """Return the (value, timestamp) of *key* on each server that answers, with None for no value.
 
-        Return None instead if a reply is malformed. The next command will report that server.
+        Return nothing if a reply is malformed. The next command will report that server.
         """
         winner = Call(SERVER.exposed_winner, key)
         try:
             return self._supervisor.ask_skipping_slow(dict.fromkeys(self._members.links, winner))
         except transport.CallError:
-            return None
+            return {}
 
     def sessions(
         self, keys: Mapping[int, tuple[bytes, ...] | None], seconds: float = PROBE_SECONDS

@@ -38,7 +38,7 @@ def check(lines: list[str], live: Explanations, report: Explanations) -> set[str
             check_failed_get(get, live.get(get.line, report[get.line]))
             continue
         kinds |= check_get(get, report[get.line]) | check_get(get, live[get.line], is_live=True)
-        if SPREAD not in lines or not (get.answer == "ERR_DEP" and (get.world.killed or get.world.losses)):
+        if SPREAD not in lines or not (get.world.killed or get.world.losses):
             assert live[get.line] == report[get.line]
     return kinds
 

@@ -2,18 +2,22 @@
 
 `explain` turns a `GetFacts` record into sentences. A running master fills that record with `SessionTracker`
 (tracker.py), and a report fills it from the traces of all processes (tools/report/explanations.py).
+
+A student may have changed the store, so a rule is given as a reason only if the facts agree with it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cache
 from typing import NamedTuple
 
 from base.formats.commands import Command
 from base.formats.omissions import abridged
 from base.system.display import SHOWN_BYTES, capital, listed, shown
-from control.why.whereabouts import Cite, HeldWrite, Whereabouts, in_line, line_of, locate
+from control.why.whereabouts import Cite, HeldWrite, Wanted, Whereabouts, in_line, line_of, locate, locate_dependency
+from vector_clock import VectorClock, Version, rank
 
 MAX_LOSERS = 5
 """The number of an answer's siblings that are listed."""
@@ -35,7 +39,7 @@ class GetFacts:
     client: int
     key: str
     dependency: Dependency | None
-    asked: Sequence[tuple[int, HeldWrite | None]]
+    asked: list[tuple[int, HeldWrite | None]]
     """The servers that the client tried, in order, and the write that each held."""
     gossiped_from: int | None = None
     """The server that accepted the put of the answer, if only background gossip can have brought it from there."""
@@ -44,13 +48,17 @@ class GetFacts:
     """The client's later puts and gets of the key whose outcome is unknown, each with its location."""
     losers: Sequence[HeldWrite] = ()
     """The other siblings of the answer."""
+    maybe_updated: set[int] = field(default_factory=set)
+    """The servers in `asked` whose write may have arrived only after the client had rejected their answer."""
     is_err_dep: bool = False
+    missed: HeldWrite | None = None
+    """The key's last acknowledged put, if the get returned an earlier write or ERR_KEY."""
     whereabouts: Whereabouts | None = None
-    """For ERR_DEP, the servers that could have answered, if known."""
+    """Where that put was or, for ERR_DEP, the required write. None if unknown."""
 
 
 def explain(facts: GetFacts) -> Iterator[str]:
-    """Yield what the session required, what each server held and, for ERR_DEP, where the required write was."""
+    """Yield what the session required, what each server held, and where the write was that the get has missed."""
     if facts.dependency is not None:
         verb, guarantee = ("wrote", "Read Your Writes") if facts.dependency.is_own else ("read", "Monotonic Reads")
         where = in_line(facts.dependency.where, facts.cite)
@@ -67,7 +75,7 @@ def explain(facts: GetFacts) -> Iterator[str]:
         )
     asked = [server for server, _ in facts.asked]
     for server, write in facts.asked:
-        yield f"Server {server} {_describe_held(write, facts, is_rejected=facts.is_err_dep or server != asked[-1])}."
+        yield f"Server {server} {_describe_held(server, write, facts, facts.is_err_dep or server != asked[-1])}."
     if facts.gossiped_from is not None:
         yield (
             f"That write could not have come from server {facts.gossiped_from} without background gossip, "
@@ -76,12 +84,46 @@ def explain(facts: GetFacts) -> Iterator[str]:
     if facts.losers and (winner := facts.asked[-1][1]):
         losers = abridged([write.with_author(facts.cite) for write in facts.losers], MAX_LOSERS, mark="{}")
         yield f"The key is in conflict: server {asked[-1]} also holds {listed(losers)}."
+        is_latest = _is_last_writer_wins() and all(loser.timestamp < winner.timestamp for loser in facts.losers)
+        reason = "because it has the latest timestamp" if is_latest else "under a changed rule"
         yield (
-            f"These writes are concurrent, so none has replaced another. {winner.value} wins because it "
-            "has the latest timestamp, and the next put there replaces them all."
+            f"These writes are concurrent, so none has replaced another. {winner.value} wins {reason}, "
+            "and the next put there replaces them all."
         )
-    if facts.whereabouts and facts.dependency:
-        yield from locate(facts.whereabouts, facts.key, facts.dependency.timestamp, asked, facts.cite)
+    if facts.missed:
+        yield from _explain_stale_read(facts, facts.missed)
+    elif (found := facts.whereabouts) and facts.dependency:
+        if found.was_delivered or found.running.keys() & asked:  # nothing had kept it from those servers
+            return
+        if _is_last_writer_wins():
+            yield from locate_dependency(found, facts.key, facts.dependency.timestamp, asked, facts.cite)
+        else:
+            yield from locate(found, Wanted(facts.dependency.timestamp), asked, facts.cite)
+
+
+def _explain_stale_read(facts: GetFacts, missed: HeldWrite) -> Iterator[str]:
+    (server, answer), found = facts.asked[-1], facts.whereabouts
+    last_put = f"last acknowledged put to {facts.key} was {missed.with_author(facts.cite)}"
+    if (found and found.was_delivered) or any(loser.timestamp == missed.timestamp for loser in facts.losers):
+        yield f"The {last_put}. It had reached server {server}, so under the original rules it would have won."
+        return
+    yield f"This is a stale read: the {last_put}."
+    if found and server in found.running:
+        yield f"Server {server} has since caught up by gossip."
+    elif found:
+        yield from locate(found, Wanted(missed.timestamp, "that put"), [server], facts.cite)
+    if facts.dependency is None or (answer and answer.timestamp >= facts.dependency.timestamp):
+        yield "The guarantees allow this answer: they forbid only a value older than one that the client has seen."
+
+
+@cache
+def _is_last_writer_wins() -> bool:
+    """Return whether the conflict rule in vector_clock.py still compares timestamps first."""
+    sample = Version(timestamp=10**18, server=0, incarnation=1, counter=1, past=VectorClock().pack())
+    try:
+        return bool(rank(sample)[0] == sample.timestamp)
+    except Exception:  # the original rule raises nothing
+        return False
 
 
 def describe_unconstrained(client: str, key: str) -> str:
@@ -89,22 +131,30 @@ def describe_unconstrained(client: str, key: str) -> str:
     return f"{capital(client)} had not read or written {key} before, so its session accepts any answer."
 
 
-def _describe_held(write: HeldWrite | None, facts: GetFacts, is_rejected: bool) -> str:
+def _describe_held(server: int, write: HeldWrite | None, facts: GetFacts, is_rejected: bool) -> str:
     required = facts.dependency
+    changed_rules = f"The client {'rejected' if is_rejected else 'accepted'} that answer under changed rules"
     if write is None:
-        return "had no value for the key" + (", which counts as older than any value" if is_rejected else ": ERR_KEY")
+        if is_rejected:
+            return "had no value for the key, which counts as older than any value"
+        return "had no value for the key: ERR_KEY" + (f". {changed_rules}" if required else "")
     held = f"had {write.value}"
     if write.author is not None:
         held += f", written by client {write.author}{in_line(write.where, facts.cite)}"
     if required is None or facts.interrupted:
         return held
-    if write.timestamp < required.timestamp:
-        return f"{held}. That write has an earlier timestamp, so the client must not read it"
-    if is_rejected:
-        return f"was out of date at the time, but has since received {write.value} by gossip"
-    if write.timestamp == required.timestamp:
+    is_same, is_earlier = write.timestamp == required.timestamp, write.timestamp < required.timestamp
+    if is_same and not is_rejected:
         return f"{held}. That is the write that the client had already seen"
-    return f"{held}. That write has a later timestamp, so the client may read it"
+    if not (is_same or _is_last_writer_wins()):
+        return f"{held}. {changed_rules}"
+    if is_earlier and is_rejected:
+        return f"{held}. That write has an earlier timestamp, so the client must not read it"
+    if not is_earlier and not is_rejected:
+        return f"{held}. That write has a later timestamp, so the client may read it"
+    if is_rejected and server in facts.maybe_updated:
+        return f"was out of date at the time, but has since received {write.value} by gossip"
+    return f"{held}. {changed_rules}"
 
 
 def format_value(value: bytes, limit: int = SHOWN_BYTES) -> str:

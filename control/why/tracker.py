@@ -6,22 +6,27 @@ may change a store in between, so a get that returns ERR_DEP runs alone.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from base.formats.commands import Command
+from base.formats.commands import Command, is_command_name
+from base.formats.limits import PROBE_SECONDS
 from base.formats.messages import EMPTY_CONTEXT, BriefWrite, CommandOutcome, NoValue, Stored, Value, shown_once
 from base.rpc.errors import CallError
 from control.why.explain import Dependency, GetFacts, explain, format_key, format_value
-from control.why.replication_record import ReplicationRecord, Transfer
+from control.why.replication_record import ReplicationRecord
 from control.why.whereabouts import HeldWrite, Outage, Whereabouts, cite_from
+from vector_clock import Context
 
 if TYPE_CHECKING:
     from control.inspector import Inspector
 
 MAX_VALUE_BYTES = 1000
 """How much of a sibling's value is fetched, which is more than is shown."""
+
+KILL_DELAY_SECONDS = 0.05
+"""How long a kill waits for the server's context. Without it, the restart only takes longer."""
 
 
 class Answered(NamedTuple):
@@ -46,17 +51,32 @@ class SessionTracker:
         self._outages: dict[int, tuple[Outage, int]] = {}  # each with the timestamp of the last put before it
         self._record = ReplicationRecord()
         self._just_died: list[int] = []  # since the last successful command
+        self._killed_with: dict[int, Context] = {}  # by server
+        self._unknown: tuple[str, str] | None = (
+            None  # the name and location of the first command that someone has added
+        )
+
+    def begin(self, command: Command, where: str) -> None:
+        """Record that a command is about to run. The commands of a batch need not be announced."""
+        if command.name == "killServer":
+            if (context := self._inspector().context(command.ids[0], KILL_DELAY_SECONDS)) is not None:
+                self._killed_with[command.ids[0]] = context
+        elif not (self._unknown or is_command_name(command.name)):
+            self._unknown = command.name, where
 
     def done(self, command: Command, outcome: CommandOutcome, where: str) -> None:
         """Record the outcome of the command at *where*."""
+        if self._unknown:
+            return
         if command.name == "killServer":
             self._stopped(command.ids[0], Outage(killed=True, where=where))
         elif command.name == "stabilize":
             if self._just_died:  # it may have passed writes on first
                 self.replication_failed(command)
-            self._record.transferred(Transfer.within(self._inspector().overview().partitions()))
+            for partition in self._inspector().overview().partitions():
+                self._record.copied(partition, partition)
         elif command.name == "gossip":
-            self._record.transferred(Transfer.between(command.ids[0], command.ids[1]))
+            self._record.copied(command.ids, command.ids[1:])
         elif command.name == "joinServer" and command.ids[0] in self._outages:
             self._restarted(command.ids[0], where)
         elif isinstance(outcome, Stored):
@@ -83,9 +103,9 @@ class SessionTracker:
         """Record a failed `stabilize` or `gossip`, which may have moved some writes."""
         overview = self._inspector().overview()
         if command.name == "stabilize":
-            self._record.transferred(Transfer.within([list(overview.servers)], is_certain=False))
+            self._record.copied(overview.servers, overview.servers, is_certain=False)
         elif self._just_died or command.ids[0] in overview.links.get(command.ids[1], ()):  # or it never began
-            self._record.transferred(Transfer.between(command.ids[0], command.ids[1], is_certain=False))
+            self._record.copied(command.ids, command.ids[1:], is_certain=False)
 
     def uncertain(self, command: Command, timestamp: int, where: str) -> None:
         """Record a put that may or may not have been stored."""
@@ -103,9 +123,13 @@ class SessionTracker:
 
     def _restarted(self, server: int, where: str) -> None:
         """Ask a server what it has recovered. Nothing else would show that its folder has been replaced."""
+        if (before := self._killed_with.pop(server, None)) is not None:
+            after = self._inspector().context(server, PROBE_SECONDS)
+            if after is not None and after.includes(before):  # it has lost nothing
+                return
         writes = self._siblings([server], key=None, max_value_bytes=0).get(server)
-        winners = None if writes is None else {write.key: write.version.timestamp for write in reversed(writes)}
-        self._record.restarted(server, where, winners)
+        oldest_first = sorted((write.version.timestamp, write.key) for write in writes or ())
+        self._record.restarted(server, where, None if writes is None else {key: time for time, key in oldest_first})
 
     def _record_put(self, put: Command, timestamp: int, where: str, servers: tuple[int, ...]) -> HeldWrite:
         write = HeldWrite(format_value(put.value), timestamp, put.ids[0], where)
@@ -133,41 +157,63 @@ class SessionTracker:
         return Answered(command, outcome, where, *self._session(command))
 
     def why_answered(self, get: Answered) -> list[str]:
-        """Explain the last command. Queries the servers whose answers were rejected, and one that has siblings."""
-        command, outcome = get.command, get.outcome
-        facts = self._facts(command, get.where, get.dependency, get.interrupted)
-        servers = self._inspector().servers_of(facts.client)
+        """Explain the last command. Queries the servers that were rejected or have siblings, and all if it is stale."""
+        if self._unknown:
+            return [self._cannot_tell(*self._unknown, get.where)]
+        key, outcome, inspector = get.command.key, get.outcome, self._inspector()
+        facts = self._facts(get.command, get.where, get.dependency, get.interrupted)
+        servers = inspector.servers_of(facts.client)
         rejected = servers[: servers.index(outcome.server)] if outcome.server in servers else []  # it may have died
         has_siblings = isinstance(outcome, Value) and outcome.has_siblings
-        found = self._siblings(rejected + [outcome.server] * has_siblings, command.key)
+        found = self._siblings(rejected + [outcome.server] * has_siblings, key)
         held = {server: [self._from_brief(write) for write in writes] for server, writes in found.items()}
+        self._add_rejected(facts, key, {one: next(iter(held[one]), None) for one in rejected if one in held})
         winner = self._write_at(outcome.value, outcome.timestamp) if isinstance(outcome, Value) else None
-        stale = [(server, next(iter(held[server]), None)) for server in rejected if server in held]
-        facts.asked = [*stale, (outcome.server, winner)]
-        if winner and winner.timestamp <= self._inspector().gossiped_until():
+        facts.asked.append((outcome.server, winner))
+        if winner and winner.timestamp <= inspector.gossiped_until():
             facts.gossiped_from = self._record.gossiped_from(winner.timestamp, outcome.server)
         if held.get(outcome.server, [])[:1] == [winner]:
             facts.losers = held[outcome.server][1:]
+        last_put = self._record.last_puts.get(key)
+        if last_put and (winner is None or winner.timestamp < last_put.timestamp):
+            facts.missed = last_put
+            if outcome.server in (winners := self._current_winners(key)):
+                facts.whereabouts = self._whereabouts(key, last_put.timestamp, winners, [outcome.server])
         return list(explain(facts))
 
     def why(self, command: Command, where: str) -> list[str]:
-        """Explain a get that has just returned ERR_DEP. Queries every server; returns [] after a malformed reply."""
-        inspector, facts = self._inspector(), self._facts(command, where, *self._session(command))
-        if (replies := inspector.current_values(command.key)) is None or not (facts.dependency or facts.interrupted):
+        """Explain a get that has just returned ERR_DEP. Queries every server; returns [] if none answers properly."""
+        if self._unknown:
+            return [self._cannot_tell(*self._unknown, where)]
+        facts = self._facts(command, where, *self._session(command))
+        if not (winners := self._current_winners(command.key)) or not (facts.dependency or facts.interrupted):
             return []
-        held = {server: reply and self._write_at(*reply) for server, reply in replies.items()}
-        facts.asked = [(server, held[server]) for server in inspector.servers_of(facts.client) if server in held]
+        asked = [server for server in self._inspector().servers_of(facts.client) if server in winners]
+        self._add_rejected(facts, command.key, {server: winners[server] for server in asked})
         facts.is_err_dep = True
         if facts.dependency and not facts.interrupted:  # or the required write is unknown
-            required = facts.dependency.timestamp
-            running = {server: write for server, write in held.items() if write and write.timestamp >= required}
-            if not any(server in running for server, _ in facts.asked):  # or gossip has changed the stores since
-                facts.whereabouts = self._whereabouts(command.key, required, running, held.keys())
+            facts.whereabouts = self._whereabouts(command.key, facts.dependency.timestamp, winners, asked)
         return list(explain(facts))
 
+    def _cannot_tell(self, name: str, where: str, get_where: str) -> str:
+        line = cite_from(get_where, where, self._is_prompt)
+        return f"why can't tell: the store has the command {name} ({line}), but why doesn't know what it does."
+
+    def _add_rejected(self, facts: GetFacts, key: bytes, winners: Mapping[int, HeldWrite | None]) -> None:
+        """Add what the servers whose answers the client has rejected hold now."""
+        for server, write in winners.items():
+            facts.asked.append((server, write))
+            if write and not self._record.has_received(server, key, write.timestamp):
+                facts.maybe_updated.add(server)
+
+    def _current_winners(self, key: bytes) -> dict[int, HeldWrite | None]:
+        replies = self._inspector().current_values(key)
+        return {server: reply and self._write_at(*reply) for server, reply in replies.items()}
+
     def _whereabouts(
-        self, key: bytes, required: int, running: dict[int, HeldWrite], replied: Iterable[int]
+        self, key: bytes, required: int, winners: Mapping[int, HeldWrite | None], asked: Sequence[int]
     ) -> Whereabouts:
+        running = {server: write for server, write in winners.items() if write and write.timestamp >= required}
         later = self._siblings([server for server, write in running.items() if write.timestamp > required], key)
         overview, gossiped_until = self._inspector().overview(), self._inspector().gossiped_until()
         stopped = {
@@ -175,8 +221,8 @@ class SessionTracker:
         }
         down = {
             server: (write, stopped[server][0])
-            for server, write in self._record.winners(key, gossiped_until).items()
-            if server in stopped and write.timestamp >= required
+            for server, write in self._record.winners(key, stopped, gossiped_until).items()
+            if write.timestamp >= required
         }
         losses = self._record.losses(key, required, gossiped_until)
         found = Whereabouts(
@@ -185,8 +231,9 @@ class SessionTracker:
             down=down,
             lost={server: loss for server, loss in losses.items() if server not in running and server not in down},
             partitions=overview.partitions(),
-            unresponsive=overview.links.keys() - replied,
+            unresponsive=overview.links.keys() - winners.keys(),
             is_any_down=bool(stopped),
+            was_delivered=any(self._record.has_received(server, key, required) for server in asked),
         )
         if not self._record.is_complete(required, gossiped_until):
             is_old = self._record.write(required) is None
@@ -209,4 +256,6 @@ class SessionTracker:
         return self._write_at(write.value.ljust(write.size, b"."), write.version.timestamp)
 
     def _write_at(self, value: bytes, timestamp: int) -> HeldWrite:
-        return self._record.write(timestamp) or HeldWrite(format_value(value), timestamp)
+        """Return a write that a server holds. A changed store may hold another value than the one that was put."""
+        put = self._record.write(timestamp) or HeldWrite("", timestamp)
+        return HeldWrite(format_value(value), timestamp, put.author, put.where)

@@ -1,6 +1,7 @@
-"""Say where the write was that a get with ERR_DEP required, and what kept it from the servers that were asked.
+"""Say where the write was that a get has missed, and what kept it from the servers that were asked.
 
-A later write to the key would also satisfy the session. It is always named as such, with its own obstacles.
+For ERR_DEP, that is the write that the session required. A later write to the key would also satisfy the session, and
+is always named as such, with its own obstacles. For a stale read, it is the key's last put.
 """
 
 from __future__ import annotations
@@ -85,10 +86,20 @@ class Whereabouts:
     unknown: Collection[int] = ()
     """Stopped servers that may have received such a write unnoticed."""
     is_any_down: bool = False
+    was_delivered: bool = False
+    """Whether such a write is known to have reached a server that was asked, before the get and after any data loss."""
 
 
-def locate(found: Whereabouts, key: str, required: int, asked: Sequence[int], cite: Cite) -> Iterator[str]:
-    """Yield the sentences about the write with the timestamp *required*, and then those about later writes."""
+class Wanted(NamedTuple):
+    """The write that a get has missed, and the words for it and for a later one."""
+
+    timestamp: int
+    name: str = "the write"
+    remark_on_later: str = ""
+
+
+def locate_dependency(found: Whereabouts, key: str, required: int, asked: Sequence[int], cite: Cite) -> Iterator[str]:
+    """Yield the sentences of `locate`, and say which servers would have satisfied a session under last-writer-wins."""
     if found.running:
         them = "it" if len(found.running) == 1 else "them"
         servers = _list_servers(found.running)
@@ -97,17 +108,24 @@ def locate(found: Whereabouts, key: str, required: int, asked: Sequence[int], ci
             yield "No running server had the write itself."
     elif not found.unresponsive:
         yield "At that moment, no running server could have answered."
-    holders = [*_describe_running(found, required, asked, cite), *_describe_absent(found, required, cite)]
-    yield from (sentence for _, sentence in sorted(holders, key=lambda pair: pair[0]))
-    for servers_in_doubt, state in ((found.unresponsive, "unresponsive"), (found.unknown, "down")):
-        if servers_in_doubt:
-            verb = "was" if len(servers_in_doubt) == 1 else "were"
-            yield f"{capital(_list_servers(servers_in_doubt))} {verb} {state}, and may or may not have had the write."
+    yield from locate(found, Wanted(required, remark_on_later=" that would also do"), asked, cite)
     if found.lost and not (found.running or found.is_any_down or found.unresponsive):
         yield f"No server has the write any more, so this client gets ERR_DEP until {key} is written again."
 
 
-def _describe_running(found: Whereabouts, required: int, asked: Sequence[int], cite: Cite) -> Iterator[tuple[int, str]]:
+def locate(found: Whereabouts, wanted: Wanted, asked: Sequence[int], cite: Cite) -> Iterator[str]:
+    """Yield the sentences about the wanted write, and then those about later writes."""
+    holders = [*_describe_running(found, wanted, asked, cite), *_describe_absent(found, wanted, cite)]
+    yield from (sentence for _, sentence in sorted(holders, key=lambda pair: pair[0]))
+    for servers, state in ((found.unresponsive, "unresponsive"), (found.unknown, "down")):
+        if servers:
+            verb = "was" if len(servers) == 1 else "were"
+            yield f"{capital(_list_servers(servers))} {verb} {state}, and may or may not have had {wanted.name}."
+
+
+def _describe_running(
+    found: Whereabouts, wanted: Wanted, asked: Sequence[int], cite: Cite
+) -> Iterator[tuple[int, str]]:
     """Describe the running holders, each after a timestamp to sort by. Those in the same situation share a sentence."""
     reaching: dict[int, tuple[int, ...]] = {}  # server -> the servers that were asked and could reach it
     for partition in found.partitions:
@@ -116,12 +134,12 @@ def _describe_running(found: Whereabouts, required: int, asked: Sequence[int], c
     for server, write in sorted(found.running.items()):
         groups[write, server in found.as_sibling, reaching.get(server, ())].append(server)
     for (write, has_sibling, near), servers in groups.items():
-        if write.timestamp == required:
-            what = "the write"
+        if write.timestamp == wanted.timestamp:
+            what = wanted.name
         elif has_sibling:
-            what = f"the write, as a sibling of a later one that would also do: {write.with_author(cite)}"
+            what = f"{wanted.name}, as a sibling of a later one{wanted.remark_on_later}: {write.with_author(cite)}"
         else:
-            what = f"a later write that would also do: {write.with_author(cite)}"
+            what = f"a later write{wanted.remark_on_later}: {write.with_author(cite)}"
         sentences = [f"{capital(_list_servers(servers))} had {what}."]
         holders = "that server" if len(servers) == 1 else "those servers"
         if separated := [server for server in asked if server not in near]:
@@ -129,19 +147,19 @@ def _describe_running(found: Whereabouts, required: int, asked: Sequence[int], c
         if near:
             behind = capital(_list_servers(near))
             sentences.append(f"{behind} could reach {holders}, but had not yet caught up by gossip or stabilize.")
-        yield required if has_sibling else write.timestamp, " ".join(sentences)
+        yield wanted.timestamp if has_sibling else write.timestamp, " ".join(sentences)
 
 
-def _describe_absent(found: Whereabouts, required: int, cite: Cite) -> Iterator[tuple[int, str]]:
+def _describe_absent(found: Whereabouts, wanted: Wanted, cite: Cite) -> Iterator[tuple[int, str]]:
     """Describe the servers that were down or had lost their copy, each after a timestamp to sort by."""
 
     def describe(server: int, write: HeldWrite, fate: str, where: str, cause: str = "") -> tuple[int, str]:
         if write.or_later:
-            what = "the write or a later one"
-        elif write.timestamp == required:
-            what = "the write"
+            what = f"{wanted.name} or a later one"
+        elif write.timestamp == wanted.timestamp:
+            what = wanted.name
         else:
-            what = f"a later write that would also do, {write.with_author(cite)}"
+            what = f"a later write{wanted.remark_on_later}, {write.with_author(cite)}"
         return write.timestamp, f"Server {server} had {what}, but {fate}{f' ({cite(where)})' if where else ''}{cause}."
 
     for server, (write, outage) in sorted(found.down.items()):

@@ -6,17 +6,15 @@ MUTANTS = [
     Mutant(
         "an unresponsive server is assumed to be empty",
         "control/why/tracker.py",
-        "unresponsive=overview.links.keys() - replied,",
+        "unresponsive=overview.links.keys() - winners.keys(),",
         "",
         fails("control/why/test_tracker.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
         "a later write is taken for the required one",
         "control/why/whereabouts.py",
-        """        elif write.timestamp == required:
-            what = "the write\"""",
-        """        elif write.timestamp >= required:
-            what = "the write\"""",
+        "elif write.timestamp == wanted.timestamp:",
+        "elif write.timestamp >= wanted.timestamp:",
         fails("test_why.py::test_batches", "assert put == winner"),
     ),
     Mutant(

@@ -250,6 +250,7 @@ def gets_of(lines: list[str]) -> Iterator[Get]:
 _PARTS = {
     "SERVERS": r"([Ss]erver \d+(?:(?:,| and) server \d+)*)",
     "WRITE": r"(\w+ \(by client \d+ in line \d+\))",
+    "WANTED": r"(the write|that put)",
     "N": r"(\d+)",
     "WORD": r"(\w+)",
 }
@@ -260,7 +261,7 @@ SENTENCES: dict[str, Callable[..., None]] = {}
 
 def sentence(template: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Register the check of a sentence. It is called with the groups of the match."""
-    pattern = re.sub(r"\b(SERVERS|WRITE|N|WORD)\b", lambda part: _PARTS[part[0]], template.replace(".", r"\."))
+    pattern = re.sub(r"\b(SERVERS|WRITE|WANTED|N|WORD)\b", lambda part: _PARTS[part[0]], template.replace(".", r"\."))
     return lambda check: SENTENCES.setdefault(pattern, check)
 
 
@@ -273,7 +274,7 @@ def _named(put: Put | None) -> str | None:
 
 
 @dataclass
-class Reading:
+class ExplanationChecker:
     """Checks the sentences of one explanation in order, and notes what they have said."""
 
     get: Get
@@ -288,8 +289,13 @@ class Reading:
         _, self.client, self.key, self.world = self.get
         self.required, self.seen_in = self.world.seen.get((self.client, self.key), (None, 0))
         self.asked = self.world.asked(self.client, self.key)
-        self.is_partial = self.is_live and self.required is not None and self.required.line < self.world.last_spread
-        self.able = [one for one in SERVERS if self.required and self.world.satisfies(one, self.client, self.key)]
+        self.wanted, self.name = self.required, "the write"
+        if self.get.answer != "ERR_DEP":
+            last = max((put for put in self.world.puts.values() if put.key == self.key), default=None)
+            self.wanted, self.name = last if last != self.world.winner(self.asked[-1], self.key) else None, "that put"
+        self.is_partial = self.is_live and self.wanted is not None and self.wanted.line < self.world.last_spread
+        winners = {server: self.world.winner(server, self.key) for server in SERVERS}
+        self.able = [server for server, put in winners.items() if put and self.wanted and put >= self.wanted]
 
     def loss(self, server: int) -> tuple[int, Put] | None:
         """Return the line and the winner of a server's last loss of a write that would do, unless it has one again."""
@@ -297,7 +303,7 @@ class Reading:
             (line, put)
             for one, line, store in self.world.losses
             for put in store
-            if one == server and put.key == self.key and self.required and put >= self.required
+            if one == server and put.key == self.key and self.wanted and put >= self.wanted
         ]
         return max(found) if found and server not in self.able else None
 
@@ -309,13 +315,14 @@ class Reading:
     def omissions(self) -> set[tuple[object, ...]]:
         """Return what the explanation should have said, and hasn't."""
         due: set[tuple[object, ...]] = {("session",)}
-        if self.get.answer == "ERR_DEP":
-            due |= {("who could",), *(("holds", server) for server in self.able)}
-            due |= {
-                ("obstacle", one, server) for one in self.asked for server in self.able if server in self.world.links
-            }
+        is_err_dep = self.get.answer == "ERR_DEP"
+        if self.wanted:
+            behind, holders = self.asked if is_err_dep else self.asked[-1:], self.world.links.keys() & self.able
+            due |= {("who could",)} if is_err_dep else {("stale",), ("allowed",)}
+            due |= {("holds", server) for server in self.able}
+            due |= {("obstacle", one, server) for one in behind for server in holders}
             due |= {("lost", server) for server in SERVERS if self.loss(server) and not self.is_partial}
-        elif len(self.world.siblings(self.asked[-1], self.key)) > 1:
+        if not is_err_dep and len(self.world.siblings(self.asked[-1], self.key)) > 1:
             due.add(("conflict",))
         if self.needs_gossip():
             due.add(("gossip",))
@@ -376,32 +383,44 @@ class Reading:
     def concurrent(self, value: str) -> None:
         assert ("conflict",) in self.said and value == self.get.answer
 
+    @sentence("This is a stale read: the last acknowledged put to WORD was WRITE.")
+    def stale(self, key: str, put: str) -> None:
+        assert self.get.answer != "ERR_DEP" and (key, put) == (self.key, _named(self.wanted))
+        self.said.add(("stale",))
+
+    @sentence("The guarantees allow this answer: they forbid only a value older than one that the client has seen.")
+    def allowed(self) -> None:
+        assert ("stale",) in self.said and self.world.satisfies(self.asked[-1], self.client, self.key)
+        self.said.add(("allowed",))
+
     @sentence("At that moment, no running server could have answered.")
     def nobody_could(self) -> None:
-        assert not self.world.links.keys() & self.able
+        assert self.get.answer == "ERR_DEP" and not self.world.links.keys() & self.able
         self.said.add(("who could",))
 
     @sentence("At that moment, SERVERS could have answered, but the client was not connected to (?:it|them).")
     def could(self, servers: str) -> None:
+        assert self.get.answer == "ERR_DEP"
         assert _ids(servers) == [server for server in self.able if server in self.world.links]
         assert not set(_ids(servers)) & set(self.world.connections[self.client])
         self.said.add(("who could",))
 
     def holds(self, servers: str, later: str | None) -> None:
-        """Check that the winner of some servers is the required write, or else the one that is called *later*."""
+        """Check that the winner of some servers is the wanted write, or else the one that is called *later*."""
         self.subjects = _ids(servers)
         for server in self.subjects:
             held = self.world.winner(server, self.key)
-            assert server in self.able and _named(held) == (later or _named(self.required))
-            assert (held == self.required) == (later is None)
+            assert server in self.able and _named(held) == (later or _named(self.wanted))
+            assert (held == self.wanted) == (later is None)
             self.said.add(("holds", server))
 
-    @sentence("SERVERS had (?:the write|a later write that would also do: WRITE).")
-    def running_holder(self, servers: str, later: str | None) -> None:
+    @sentence("SERVERS had (?:WANTED|a later write that would also do: WRITE).")
+    def running_holder(self, servers: str, name: str | None, later: str | None) -> None:
+        assert name in (None, self.name)
         self.holds(servers, later)
         for server in self.subjects:
             assert server in self.world.links
-            assert (self.required in self.world.stores[server]) == (later is None)
+            assert (self.wanted in self.world.stores[server]) == (later is None)
 
     @sentence("SERVERS had the write, as a sibling of a later one that would also do: WRITE.")
     def sibling_holder(self, servers: str, later: str) -> None:
@@ -416,8 +435,8 @@ class Reading:
             assert self.is_partial and winner and self.required and winner >= self.required
             return
         named = {f"a later write that would also do, {_named(put)}": put for put in self.world.puts.values()}
-        put = self.required if what == "the write" else named[what]
-        assert put and self.required and put.key == self.key and (what == "the write" or put > self.required)
+        put = self.wanted if what == self.name else named[what]
+        assert put and self.wanted and put.key == self.key and (what == self.name or put > self.wanted)
         assert put == winner or (self.is_partial and server in self.world.holders[put.line])
 
     @sentence(r"Server N had ([^\n]*), but had been killed \(line N\).")
@@ -433,9 +452,9 @@ class Reading:
         assert self.is_partial or ((loss := self.loss(int(server))) and loss[0] == int(line))
         self.said.add(("lost", int(server)))
 
-    @sentence("SERVERS (?:was|were) down, and may or may not have had the write.")
-    def unknown(self, servers: str) -> None:
-        assert self.is_partial and self.world.killed.keys() >= set(_ids(servers))
+    @sentence("SERVERS (?:was|were) down, and may or may not have had WANTED.")
+    def unknown(self, servers: str, name: str) -> None:
+        assert name == self.name and self.is_partial and self.world.killed.keys() >= set(_ids(servers))
         self.said |= {("holds", server) for server in _ids(servers)}
 
     def obstacle(self, servers: str, holders: str, can_reach: bool) -> None:
@@ -460,24 +479,24 @@ class Reading:
 
     @sentence("No server has the write any more, so this client gets ERR_DEP until WORD is written again.")
     def gone(self, key: str) -> None:
-        assert key == self.key and not self.able
+        assert self.get.answer == "ERR_DEP" and key == self.key and not self.able
 
 
 def check_get(get: Get, explanation: list[str], is_live: bool = False) -> set[str]:
     """Check the explanation of a get that has an answer. Return the patterns of its sentences."""
-    reading, patterns = Reading(get, is_live), set()
+    checker, patterns = ExplanationChecker(get, is_live), set()
     context = f"line {get.line}: " + "\n".join(explanation)
     for text in (one for reason in explanation for one in re.split(r"(?<=\.) (?=A network|Server \d)", reason)):
         known = [(pattern, match) for pattern in SENTENCES if (match := re.fullmatch(pattern, text))]
         assert len(known) == 1, f"unknown sentence: {text}\n{context}"
         ((pattern, match),) = known
         try:
-            SENTENCES[pattern](reading, *match.groups())
+            SENTENCES[pattern](checker, *match.groups())
         except (AssertionError, KeyError, ValueError) as error:
             raise AssertionError(f"false sentence: {text}\n{context}") from error
         patterns.add(pattern)
-    assert reading.replies == reading.asked, f"servers {reading.asked} were asked\n{context}"
-    assert not reading.omissions(), f"left out: {reading.omissions()}\n{context}"
+    assert checker.replies == checker.asked, f"servers {checker.asked} were asked\n{context}"
+    assert not checker.omissions(), f"left out: {checker.omissions()}\n{context}"
     return patterns
 
 

@@ -5,21 +5,20 @@ For a get, this module only collects the facts. The sentences come from control/
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Sequence
 from functools import partial
-from itertools import takewhile
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import assert_never
 
 from base.formats.causes import Cause
 from base.formats.commands import Command
 from base.system.display import capital
 from control.why.explain import Dependency, GetFacts, explain
-from control.why.replication_record import Transfer, may_have_carried
+from control.why.spread import Spread
 from control.why.whereabouts import Cite, DataLoss, HeldWrite, Outage, Whereabouts, cite_from, in_line
-from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
+from tools.report.timeline import RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation, Uptime
 
 
 def explain_operations(timeline: RunTimeline) -> None:
@@ -33,9 +32,18 @@ class _Explainer:
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
         self._id = timeline.id_of
-        self._changes: dict[str, list[tuple[int, StoreChange]]] = defaultdict(list)
+        self._commands = [number for number, event in enumerate(timeline.events) if event.kind == "command"]
+        self._uptimes: dict[int, list[Uptime]] = defaultdict(list)  # by server
+        for uptime in timeline.uptimes:
+            self._uptimes[uptime.process].append(uptime)
+        # By key and server: each winner after its position, and each winner that was lost, with the restart event.
+        self._winners: dict[str, dict[int, list[tuple[int, int | None]]]] = defaultdict(lambda: defaultdict(list))
+        self._losses: dict[str, list[tuple[int, int, int]]] = defaultdict(list)
         for position, change in timeline.changes_in_script_order():
-            self._changes[change.key].append((position, change))
+            winners = self._winners[change.key][change.server]
+            if timeline.events[change.event].kind == "started" and winners and winners[-1][1] is not None:
+                self._losses[change.key].append((change.server, winners[-1][1], change.event))
+            winners.append((position, change.write))
         self._reached: dict[int, set[int]] = defaultdict(set)  # by timestamp: a fail-over can store one put twice
         for write in timeline.writes:
             self._reached[write.timestamp].update([arrival.server for arrival in write.arrivals])
@@ -43,12 +51,17 @@ class _Explainer:
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
         self._siblings: dict[tuple[int, str], list[tuple[int, tuple[int, ...]]]] = defaultdict(list)  # by position
-        for event in timeline.events:
+        self._deaths: dict[int, list[tuple[int, int]]] = defaultdict(list)  # (event, server), by the end of the command
+        for number, event in enumerate(timeline.events):
+            if event.problem and event.problem.cause.kind == "died" and event.problem.cause.node in self._servers:
+                self._deaths[self._end_of_command(number)].append((number, self._servers[event.problem.cause.node]))
             for conflict in event.conflicts:
                 self._siblings[event.process, conflict.key].append((event.position, conflict.siblings))
-        transfers = list(self._find_transfers())
-        self._transfer_events = [event for event, _ in transfers]
-        self._transfers = [transfer for _, transfer in transfers]
+        self._partitions_by_id = [
+            [[*map(self._id, one)] for one in partitions] for _, partitions in timeline.partitions
+        ]
+        self._missed = self._find_missed_puts()
+        self._gossiped_from = self._find_gossiped_answers()
         self._connections = _connections_at_failures(timeline)
 
     def explain(self, operation: TimelineOperation) -> list[str]:
@@ -58,8 +71,9 @@ class _Explainer:
             case "put":
                 return self._explain_put(operation)
             case "get":
-                sentences = list(explain(self._facts(operation)))
-                return sentences if operation.asked else [*sentences, "No server answered."]
+                if operation.outcome in ("value", "ERR_KEY", "ERR_DEP"):
+                    return list(explain(self._facts(operation)))
+                return ["The get failed after a server had answered." if operation.asked else "No server answered."]
             case _:
                 assert_never(operation.name)
 
@@ -97,49 +111,75 @@ class _Explainer:
             dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
         # A server may have answered well, and failed before the client had the answer.
         heard = [one for one in get.asked if one.verdict == "ERR_DEP"]
-        heard += get.asked[-1:] if get.outcome != "ERR_DEP" and get.asked[-1:] != heard[-1:] else []
+        heard += get.asked[-1:] if get.outcome != "ERR_DEP" else []
         asked = [(self._id(one.server), None if one.held is None else self._held_write(one.held)) for one in heard]
-        facts = GetFacts(self._id(get.client), get.key, dependency, asked, self._gossiped_from(get), self._cite(get))
-        facts.is_err_dep = get.outcome == "ERR_DEP"
-        if facts.is_err_dep and dependency and asked:
-            facts.whereabouts = self._whereabouts(get, dependency.timestamp)
-        elif get.outcome == "value" and asked:
-            facts.losers = [self._held_write(loser) for loser in get.asked[-1].losers]
+        facts = GetFacts(self._id(get.client), get.key, dependency, asked, cite=self._cite(get))
+        facts.gossiped_from, facts.is_err_dep = self._gossiped_from.get(get.command), get.outcome == "ERR_DEP"
+        if facts.is_err_dep and dependency and get.seen is not None and asked:
+            facts.whereabouts = self._whereabouts(get.key, get.seen, heard)
+        elif get.write is not None and asked:
+            # The timeline's winner differs from the answer if the trace comes from a store with another conflict rule.
+            answer = self._held_write(get.write)
+            siblings = [self._held_write(one) for one in (heard[-1].held, *heard[-1].losers) if one is not None]
+            facts.losers = (
+                [write for write in siblings if write.timestamp != answer.timestamp] if answer in siblings else []
+            )
+            asked[-1] = asked[-1][0], answer
+        if (missed := self._missed.get(get.command)) is not None and asked:
+            facts.missed, facts.whereabouts = self._held_write(missed), self._whereabouts(get.key, missed, heard[-1:])
         return facts
 
     def _cite(self, operation: TimelineOperation) -> Cite:
         return partial(cite_from, operation.where, is_prompt=self._timeline.scripts == ["the prompt"])
 
-    def _find_transfers(self) -> Iterator[tuple[int, Transfer]]:
-        """Yield what each command that replicates writes can have moved, with its event."""
-        for number, event in enumerate(self._timeline.events):
-            if event.command is None or event.command.name not in ("stabilize", "gossip"):
+    def _find_missed_puts(self) -> dict[int, int]:
+        """Return, by the command event of each stale read, the write of the key's last acknowledged put."""
+        writes, missed = self._timeline.writes, {}
+        last_puts: dict[str, int] = {}
+        for operation in self._timeline.operations:
+            if operation.outcome == "stored" and operation.write is not None:
+                last_puts[operation.key] = operation.write
+            elif (last := last_puts.get(operation.key)) is not None and not operation.is_write:
+                is_earlier = operation.write is not None and writes[operation.write].timestamp < writes[last].timestamp
+                if is_earlier or operation.outcome == "ERR_KEY":
+                    missed[operation.command] = last
+        return missed
+
+    def _find_gossiped_answers(self) -> dict[int, int]:
+        """Return, by the command event of each get that needed background gossip, the server that accepted the put."""
+        timeline, spread, found = self._timeline, Spread(), {}
+        times: dict[int, int] = {}  # by operation
+        for number in self._commands:
+            if (index := timeline.events[number].operation) is None:
+                self._follow_copies(number, spread)
                 continue
-            kinds = {later.kind for later in self._rest_of_command(number + 1)}
-            if event.command.name == "gossip":
-                if "learnt" in kinds or "error" not in kinds:
-                    yield number, Transfer.between(event.command.ids[0], event.command.ids[1])
-            elif "error" in kinds:
-                yield number, Transfer.within([self._servers], is_certain=False)
-            else:
-                yield number, Transfer.within(self._partitions(number))
+            times[index], get = spread.now, timeline.operations[index]
+            if get.is_write or get.write is None or not get.asked:
+                continue
+            write, server = timeline.writes[get.write], get.asked[-1].server
+            put = write.operation
+            if put is not None and put in times and server in self._reached[write.timestamp]:  # or its disk is a copy
+                origins = [self._id(stored.server) for stored in timeline.operations[put].asked]
+                if not spread.has_reached(self._id(server), origins, times[put]):
+                    found[number] = origins[-1]
+        return found
+
+    def _follow_copies(self, event: int, spread: Spread) -> None:
+        """Record what the command in an event can have replicated."""
+        command = self._timeline.events[event].command
+        if command is None or command.name not in ("stabilize", "gossip"):
+            return
+        kinds = {later.kind for later in self._timeline.events[event : self._end_of_command(event)]}
+        if command.name == "stabilize":
+            for group in [[*self._servers]] if "error" in kinds else self._partitions(event):
+                spread.copy(group, group)
+        elif "learnt" in kinds or "error" not in kinds:
+            spread.copy(command.ids, command.ids[1:])
 
     def _partitions(self, event: int) -> list[list[int]]:
         """Return the partitions after an event, by server id."""
         count = bisect_right(self._timeline.partitions, event, key=itemgetter(0))
-        partitions = self._timeline.partitions[count - 1][1] if count else []
-        return [[self._id(server) for server in partition] for partition in partitions]
-
-    def _gossiped_from(self, get: TimelineOperation) -> int | None:
-        """Return the server that accepted the put of an answer, unless commands can have brought it from there."""
-        if get.write is None or not get.asked or (number := self._timeline.writes[get.write].operation) is None:
-            return None
-        put, server = self._timeline.operations[number], get.asked[-1].server
-        if server not in self._reached[put.timestamp]:  # it came from a copied disk
-            return None
-        origins = [self._id(stored.server) for stored in put.asked]
-        between = range(*(bisect_left(self._transfer_events, one.command) for one in (put, get)))
-        return None if may_have_carried(self._transfers, between, origins, self._id(server)) else origins[-1]
+        return self._partitions_by_id[count - 1] if count else []
 
     def _held_write(self, index: int) -> HeldWrite:
         write = self._timeline.writes[index]
@@ -148,52 +188,45 @@ class _Explainer:
         put = self._timeline.operations[write.operation]
         return HeldWrite(write.value, write.timestamp, self._id(put.client), put.where)
 
-    def _whereabouts(self, get: TimelineOperation, required: int) -> Whereabouts:
-        """Find the servers with a write as recent as *required* when the first server answered the get.
+    def _whereabouts(self, key: str, wanted: int, asked: Sequence[ServerAnswer]) -> Whereabouts:
+        """Find the servers with the write *wanted* or a later one, when the first of the *asked* servers answered.
 
         Gossip may reach that server before the last one answers.
         """
-        event = get.asked[0].event
-        position = self._timeline.events[event].position
-        holders, losses = self._replay(get.key, required, position)
-        found_dead = self._found_dead(event)
-        started = {uptime.process for uptime in self._timeline.uptimes if uptime.began <= event}
-        running = {uptime.process for uptime in self._timeline.uptimes if uptime.includes(event)} - found_dead
+        events, writes, event = self._timeline.events, self._timeline.writes, asked[0].event
+        position, required = events[event].position, writes[wanted].timestamp
+        holders: dict[int, HeldWrite] = {}
+        for server, winners in self._winners[key].items():
+            count = bisect_right(winners, position, key=itemgetter(0))
+            if count and (winner := winners[count - 1][1]) is not None and writes[winner].timestamp >= required:
+                holders[server] = self._held_write(winner)
+        lost = {
+            server: self._loss(write, restart)
+            for server, write, restart in self._losses[key]
+            if restart < event and writes[write].timestamp >= required and server not in holders
+        }
         # The master reports a death that the get has noticed, and removes the server's links, only afterwards.
-        end = event + sum(1 for _ in self._rest_of_command(event + 1)) if found_dead else event
+        end = self._end_of_command(event)
+        found_dead = {server for number, server in self._deaths[end] if number >= event}
+        uptimes = {server: self._uptime(server, event) for server in self._uptimes}
+        running = {server for server, uptime in uptimes.items() if uptime and uptime.includes(event)} - found_dead
+        now = end - 1 if found_dead else event
+        reached = {one.server for one in writes[wanted].arrivals if events[one.event].position <= position}
         return Whereabouts(
-            running={self._id(server): self._held_write(holders[server]) for server in running & holders.keys()},
+            running={self._id(server): holders[server] for server in running & holders.keys()},
             as_sibling=[
                 self._id(server)
                 for server in running & holders.keys()
-                if required in self._loser_timestamps(server, get.key, position)
+                if required in self._loser_timestamps(server, key, position)
             ],
             down={
-                self._id(server): (self._held_write(write), self._outage(server, end))
-                for server, write in holders.items()
-                if server not in running
+                self._id(one): (write, self._outage(one, now)) for one, write in holders.items() if one not in running
             },
-            lost={self._id(server): self._loss(write, restart) for server, (write, restart) in losses.items()},
-            partitions=self._partitions(end),
-            is_any_down=started != running,
+            lost={self._id(server): loss for server, loss in lost.items()},
+            partitions=self._partitions(now),
+            is_any_down=any(uptime and server not in running for server, uptime in uptimes.items()),
+            was_delivered=any(one.server in reached and one.server not in lost for one in asked),
         )
-
-    def _replay(self, key: str, timestamp: int, last: int) -> tuple[dict[int, int], dict[int, tuple[int, int]]]:
-        """Replay the changes to *key* up to the position *last*, looking for writes at least as recent as *timestamp*.
-
-        Return the servers that hold such a write, and those that have lost one, with the event of their restart.
-        """
-        holders: dict[int, int] = {}
-        losses: dict[int, tuple[int, int]] = {}
-        for position, change in self._changes[key]:
-            if position > last:
-                break
-            if change.write is not None and self._timeline.writes[change.write].timestamp >= timestamp:
-                holders[change.server] = change.write
-                losses.pop(change.server, None)
-            elif change.server in holders:
-                losses[change.server] = holders.pop(change.server), change.event
-        return holders, losses
 
     def _loser_timestamps(self, server: int, key: str, position: int) -> list[int]:
         changes = self._siblings[server, key]
@@ -204,30 +237,27 @@ class _Explainer:
         command = self._command_before(restart)
         return DataLoss(self._held_write(write), command.where if command else "")
 
-    def _found_dead(self, start: int) -> set[int]:
-        """Return the servers that the get at event *start* found dead. The master reports them only afterwards."""
-        dead: set[int | None] = set()
-        for event in self._rest_of_command(start):
-            if event.problem and event.problem.cause.kind == "died":
-                dead.add(event.problem.cause.node)
-        return {process for server, process in self._servers.items() if server in dead}
+    def _uptime(self, server: int, event: int) -> Uptime | None:
+        """Return a server's last uptime that began no later than *event*."""
+        count = bisect_right(self._uptimes[server], event, key=attrgetter("began"))
+        return self._uptimes[server][count - 1] if count else None
 
     def _outage(self, server: int, event: int) -> Outage:
         """Return why a server is down at *event*."""
-        ends = [uptime.ended for uptime in self._timeline.uptimes if uptime.process == server]
-        command = self._command_before(max((end for end in ends if end is not None and end <= event), default=0))
+        uptime = self._uptime(server, event)
+        command = self._command_before(uptime.ended) if uptime and uptime.ended and uptime.ended <= event else None
         if command is not None and command.command == Command("killServer", (self._id(server),)):
             return Outage(killed=True, where=command.where)
         return Outage()
 
-    def _rest_of_command(self, start: int) -> Iterator[TimelineEvent]:
-        """Yield the events from *start* until the next command."""
-        events = self._timeline.events
-        return takewhile(lambda event: event.kind != "command", map(events.__getitem__, range(start, len(events))))
+    def _end_of_command(self, event: int) -> int:
+        """Return the first command event after *event*, or else the number of events."""
+        count = bisect_right(self._commands, event)
+        return self._commands[count] if count < len(self._commands) else len(self._timeline.events)
 
-    def _command_before(self, end: int) -> TimelineEvent | None:
-        earlier = (self._timeline.events[index] for index in reversed(range(end)))
-        return next((event for event in earlier if event.kind == "command"), None)
+    def _command_before(self, event: int) -> TimelineEvent | None:
+        count = bisect_right(self._commands, event)
+        return self._timeline.events[self._commands[count - 1]] if count else None
 
 
 def _connections_at_failures(timeline: RunTimeline) -> dict[int, list[int]]:

@@ -93,9 +93,11 @@ def describe_conflict(timeline: RunTimeline, conflict: Conflict) -> str:
         return f"This resolves the conflict on {key} at this server: {winner} happened after {replaced}."
     if not conflict.is_open:
         return f"It no longer has {replaced} as siblings of {key}."
+    times = [timeline.writes[write].timestamp for write in conflict.siblings]
+    reason = ", which has the latest timestamp" if times[0] == max(times) else ""  # the rule may have been changed
     sentence = (
         f"There is a conflict on {key}: {list_values(timeline, conflict.siblings)} are concurrent, so the server keeps "
-        f"them as siblings. A get returns {winner}, which has the latest timestamp."
+        f"them as siblings. A get returns {winner}{reason}."
     )
     if conflict.replaced and not conflict.is_restart:
         sentence += f" The server drops {replaced}, which happened before a sibling."

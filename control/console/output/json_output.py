@@ -60,8 +60,10 @@ class JsonOutput(TrackedOutput):
         self._step = None
 
     def begin_step(self, step: ScriptStep) -> None:
-        self._step = step if step.number else None  # see `Inspection.is_line`
         self._step_start = time.monotonic_ns()
+        super().begin_step(step)
+        if not step.number:  # see `Inspection.is_line`
+            self._step = None
 
     # -- replies -------------------------------------------------------------------------------------------
 

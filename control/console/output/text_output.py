@@ -135,6 +135,8 @@ class TrackedOutput(TextOutput):
 
     def begin_step(self, step: ScriptStep) -> None:
         self._step = step
+        if step.command is not None:
+            self.tracker.begin(step.command, step.where)
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         super().answer(step, command, outcome)

@@ -74,6 +74,41 @@ def test_failed_stabilize_leaves_doubt() -> None:
     assert tracker.why(GET, HERE)[-1] == "Server 0 was down, and may or may not have had the write."
 
 
+def test_stale_read_whose_server_has_caught_up() -> None:
+    """What the other servers held at the time is then unknown."""
+    tracker = make_tracker((2,), {1: (b"v", 7), 2: (b"v", 7)}, gossiped_until=7)
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    tracker.died(5)
+    assert why_answered(tracker, NoValue(2))[2:-1] == [
+        "This is a stale read: the last acknowledged put to k was v (by client 5 in line 1).",
+        "Server 2 has since caught up by gossip.",
+    ]
+
+
+def test_uncertain_put_makes_no_read_stale() -> None:
+    tracker = make_tracker((2,), {1: None, 2: None})
+    tracker.uncertain(PUT, 7, "line 1")
+    assert why_answered(tracker, NoValue(2))[1:] == ["Server 2 had no value for the key: ERR_KEY."]
+
+
+def test_store_that_drops_writes() -> None:
+    tracker = make_tracker((2,), {1: (b"v", 7), 2: None})
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    tracker.done(Command("stabilize"), Done(), "line 2")
+    assert tracker.why(GET, HERE)[1:] == ["Server 2 had no value for the key, which counts as older than any value."]
+    tracker.died(5)
+    assert why_answered(tracker, NoValue(2))[2:] == [
+        "The last acknowledged put to k was v (by client 5 in line 1). "
+        "It had reached server 2, so under the original rules it would have won."
+    ]
+
+
+def test_store_that_changes_values() -> None:
+    tracker = make_tracker((1,))
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert why_answered(tracker, Value(b"V", 1, 7))[1].startswith("Server 1 had V, written by client 5 in line 1.")
+
+
 def test_why_explains_the_latest_get() -> None:
     tracker = make_tracker((1,))
     explanations = Explanations()
@@ -103,7 +138,7 @@ def test_unresponsive_server() -> None:
 
 def test_gossip_is_named_only_if_nothing_else_can_have_moved_the_write() -> None:
     def blames_gossip(server: int, timestamp: int) -> bool:
-        return "background gossip" in why_answered(tracker, Value(b"v", server, timestamp))[-1]
+        return "background gossip" in " ".join(why_answered(tracker, Value(b"v", server, timestamp)))
 
     tracker, stabilize = make_tracker((2,), gossiped_until=8), Command("stabilize", ())
     tracker.done(PUT, Stored(1, 7), "line 1")

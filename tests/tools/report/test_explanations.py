@@ -31,6 +31,9 @@ def test_value_and_err_key(sessions: RunTimeline) -> None:
     assert operation_at(sessions, 212).why == [
         "Client 11 had not read or written password before, so its session accepts any answer.",
         "Server 1 had swordfish, written by client 10 in line 205.",
+        "This is a stale read: the last acknowledged put to password was mellon (by client 10 in line 208).",
+        "Server 0 had that put. A network partition separated server 1 from that server.",
+        "The guarantees allow this answer: they forbid only a value older than one that the client has seen.",
     ]
     assert operation_at(sessions, 213).why[1:] == ["Server 1 had no value for the key: ERR_KEY."]
 
