@@ -490,6 +490,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "siblings": siblings,
     "long-pull": long_pull,
     "restarts": workload_benchmarks.restarts,
+    "why-record": workload_benchmarks.why_record,
     "non-ascii": workload_benchmarks.non_ascii,
     "frozen": workload_benchmarks.frozen_servers,
     **{f"{tool}-shapes": partial(measure_tool, tool) for tool in SHAPES},

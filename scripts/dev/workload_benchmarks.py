@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -76,6 +77,24 @@ def restarts() -> list[Row]:
         return run_script(restart_script(count))
 
     return [_ratio("2,000 cycles of put, kill, join and stabilize, against 200", cycles, 2000, 200, 15, 1)]
+
+
+def why_record() -> list[Row]:
+    """Measure the record behind `why`, which `--json` keeps, for scripts with many keys and many other commands."""
+
+    def measure(lines: str, rounds: int) -> float:
+        gets = "".join(f"get 100 k{number}\n" for number in range(10 * rounds))
+        return run_script(cluster(2, 1) + puts(10 * rounds, 10 * rounds, 8, 1) + lines * rounds + gets, "--json")
+
+    shapes = {
+        "stabilizes": "breakConnection 0 1\nstabilize\ncreateConnection 0 1\nstabilize\n",
+        "gossip lines": "gossip 0 1\ngossip 1 0\n",
+        "restarts": "killServer 1\njoinServer 1\n" * 2,
+    }
+    return [
+        _ratio(f"--json with 3,000 keys and 600 {name}, against a tenth", partial(measure, lines), 300, 30, 10)
+        for name, lines in shapes.items()
+    ]
 
 
 def non_ascii() -> list[Row]:
