@@ -22,6 +22,8 @@ from vector_clock import VectorClock, Version, rank
 MAX_LOSERS = 5
 """The number of an answer's siblings that are listed."""
 
+ALLOWED = "The guarantees allow this answer: they forbid only a value older than one that the client has seen."
+
 
 class Dependency(NamedTuple):
     """The newest write to a key that a session has seen, and the line in which it first wrote or read it."""
@@ -113,7 +115,7 @@ def _explain_stale_read(facts: GetFacts, missed: HeldWrite) -> Iterator[str]:
     elif found:
         yield from locate(found, Wanted(missed.timestamp, "that put"), [server], facts.cite)
     if facts.dependency is None or (answer and answer.timestamp >= facts.dependency.timestamp):
-        yield "The guarantees allow this answer: they forbid only a value older than one that the client has seen."
+        yield ALLOWED
 
 
 @cache

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from base.diagnostics.tracing import TraceError, read_run
 from base.environment import ROOT
-from control.why.explain import describe_unconstrained
+from control.why.explain import ALLOWED, describe_unconstrained
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import MASTER, RunTimeline, TimelineWrite
@@ -94,7 +94,7 @@ def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iter
     if done is not None and value == (done.data if done.outcome == "value" else done.outcome.encode()):
         # That the session allows any value doesn't explain this one.
         unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
-        yield from (sentence for sentence in done.why if sentence != unconstrained)
+        yield from (sentence for sentence in done.why if sentence not in (unconstrained, ALLOWED))
 
 
 def _explain_store(

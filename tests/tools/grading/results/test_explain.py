@@ -36,7 +36,11 @@ def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[t
 @pytest.mark.long
 def test_value_names_its_writer(tmp_path: Path) -> None:
     (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:blue\n")
-    assert reasons == ("Server 1 had red, written by client 5 in line 6.",)
+    assert reasons == (
+        "Server 1 had red, written by client 5 in line 6.",
+        "This is a stale read: the last acknowledged put to a was blue (by client 5 in line 9).",
+        "Server 0 had that put. A network partition separated server 1 from that server.",
+    )
 
 
 @pytest.mark.long
