@@ -36,8 +36,9 @@ class _Explainer:
         self._uptimes: dict[int, list[Uptime]] = defaultdict(list)  # by server
         for uptime in timeline.uptimes:
             self._uptimes[uptime.process].append(uptime)
-        # By key and server: each winner after its position, and each winner that was lost, with the restart event.
+        # By key and server: (position, write) for each new winner.
         self._winners: dict[str, dict[int, list[tuple[int, int | None]]]] = defaultdict(lambda: defaultdict(list))
+        # By key: (server, write, event) for each winner that a server no longer had after a restart.
         self._losses: dict[str, list[tuple[int, int, int]]] = defaultdict(list)
         for position, change in timeline.changes_in_script_order():
             winners = self._winners[change.key][change.server]
@@ -51,10 +52,10 @@ class _Explainer:
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
         self._siblings: dict[tuple[int, str], list[tuple[int, tuple[int, ...]]]] = defaultdict(list)  # by position
-        self._deaths: dict[int, list[tuple[int, int]]] = defaultdict(list)  # (event, server), by the end of the command
+        self._deaths: dict[int, set[int]] = defaultdict(set)  # by the end of the command that has noticed them
         for number, event in enumerate(timeline.events):
             if event.problem and event.problem.cause.kind == "died" and event.problem.cause.node in self._servers:
-                self._deaths[self._end_of_command(number)].append((number, self._servers[event.problem.cause.node]))
+                self._deaths[self._end_of_command(number)].add(self._servers[event.problem.cause.node])
             for conflict in event.conflicts:
                 self._siblings[event.process, conflict.key].append((event.position, conflict.siblings))
         self._partitions_by_id = [
@@ -121,9 +122,8 @@ class _Explainer:
             # The timeline's winner differs from the answer if the trace comes from a store with another conflict rule.
             answer = self._held_write(get.write)
             siblings = [self._held_write(one) for one in (heard[-1].held, *heard[-1].losers) if one is not None]
-            facts.losers = (
-                [write for write in siblings if write.timestamp != answer.timestamp] if answer in siblings else []
-            )
+            if answer in siblings:
+                facts.losers = [write for write in siblings if write != answer]
             asked[-1] = asked[-1][0], answer
         if (missed := self._missed.get(get.command)) is not None and asked:
             facts.missed, facts.whereabouts = self._held_write(missed), self._whereabouts(get.key, missed, heard[-1:])
@@ -206,11 +206,10 @@ class _Explainer:
             if restart < event and writes[write].timestamp >= required and server not in holders
         }
         # The master reports a death that the get has noticed, and removes the server's links, only afterwards.
-        end = self._end_of_command(event)
-        found_dead = {server for number, server in self._deaths[end] if number >= event}
+        found_dead = self._found_dead(event)
         uptimes = {server: self._uptime(server, event) for server in self._uptimes}
         running = {server for server, uptime in uptimes.items() if uptime and uptime.includes(event)} - found_dead
-        now = end - 1 if found_dead else event
+        now = self._end_of_command(event) - 1 if found_dead else event
         reached = {one.server for one in writes[wanted].arrivals if events[one.event].position <= position}
         return Whereabouts(
             running={self._id(server): holders[server] for server in running & holders.keys()},
@@ -237,6 +236,10 @@ class _Explainer:
         command = self._command_before(restart)
         return DataLoss(self._held_write(write), command.where if command else "")
 
+    def _found_dead(self, event: int) -> set[int]:
+        """Return the servers whose deaths were noticed by the command that was running at *event*."""
+        return self._deaths[self._end_of_command(event)]
+
     def _uptime(self, server: int, event: int) -> Uptime | None:
         """Return a server's last uptime that began no later than *event*."""
         count = bisect_right(self._uptimes[server], event, key=attrgetter("began"))
@@ -245,7 +248,9 @@ class _Explainer:
     def _outage(self, server: int, event: int) -> Outage:
         """Return why a server is down at *event*."""
         uptime = self._uptime(server, event)
-        command = self._command_before(uptime.ended) if uptime and uptime.ended and uptime.ended <= event else None
+        if uptime is None or uptime.ended is None or uptime.ended > event or server in self._found_dead(uptime.ended):
+            return Outage()
+        command = self._command_before(uptime.ended)
         if command is not None and command.command == Command("killServer", (self._id(server),)):
             return Outage(killed=True, where=command.where)
         return Outage()

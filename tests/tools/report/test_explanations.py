@@ -48,11 +48,12 @@ def test_no_running_server(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_get_finds_server_dead(tmp_path: Path) -> None:
+@pytest.mark.parametrize("failed_kill", ["", "killServer 0\n"])
+def test_server_is_found_dead(failed_kill: str, tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1\nput 5 k v")
-        os.kill(master.pids()["server 0"], signal.SIGKILL)
-        assert master.do("get 5 k").lines == ["k:ERR_DEP"]
+        master.signal("server 0", signal.SIGKILL)
+        assert master.do(f"{failed_kill}get 5 k").lines == ["k:ERR_DEP"]
     assert build_timeline(read_run(tmp_path)).operations[-1].why[-2:] == [
         "At that moment, no running server could have answered.",
         "Server 0 had the write, but had died.",
