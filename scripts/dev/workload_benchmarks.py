@@ -92,7 +92,7 @@ def why_record() -> list[Row]:
         "restarts": "killServer 1\njoinServer 1\n" * 2,
     }
     return [
-        _ratio(f"--json with 3,000 keys and 600 {name}, against a tenth", partial(measure, lines), 300, 30, 10, 1)
+        _ratio(f"--json with 3,000 keys and 600 {name}, against a tenth", partial(measure, lines), 300, 30, 12, 1)
         for name, lines in shapes.items()
     ]
 
