@@ -5,18 +5,16 @@ from mutants.mutant import Mutant, fails
 MUTANTS = [
     Mutant(
         "an unresponsive server is assumed to be empty",
-        "control/explain.py",
-        "unresponsive=overview.links.keys() - replied,",
+        "control/why/tracker.py",
+        "unresponsive=overview.links.keys() - winners.keys(),",
         "",
-        fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
+        fails("control/why/test_tracker.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
         "a later write is taken for the required one",
-        "control/whereabouts.py",
-        """        elif write.timestamp == required:
-            what = "the write\"""",
-        """        elif write.timestamp >= required:
-            what = "the write\"""",
+        "control/why/whereabouts.py",
+        "elif write.timestamp == wanted.timestamp:",
+        "elif write.timestamp >= wanted.timestamp:",
         fails("test_why.py::test_batches", "assert put == winner"),
     ),
     Mutant(

@@ -21,7 +21,7 @@ from control.language.script_reader import ScriptStep
 from control.membership import Overview
 
 if TYPE_CHECKING:
-    from control.explain import Answered, SessionTracker
+    from control.why.tracker import Answered, SessionTracker
 
 COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
 RESET_COLOUR = "\x1b[0m"
@@ -135,6 +135,8 @@ class TrackedOutput(TextOutput):
 
     def begin_step(self, step: ScriptStep) -> None:
         self._step = step
+        if step.command is not None:
+            self.tracker.begin(step.command, step.where)
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         super().answer(step, command, outcome)
@@ -183,7 +185,7 @@ class PromptOutput(TrackedOutput):
         gossip_state: Callable[[], str],
     ) -> None:
         """Create the output. Answers for a terminal pass through *until_interrupted*, which may drop their end."""
-        from control.explain import Explanations  # scripts start faster without it
+        from control.why.recent_gets import Explanations  # scripts start faster without it
 
         super().__init__(tracker)
         self._until_interrupted = until_interrupted
