@@ -460,35 +460,49 @@ export class Diagram {
 }
 
 const NAME = 16; // pixels for a row of names
+const MAX_NAME_ROWS = 3;
 
-/** Labels each partition with its servers, above its band or, once that is out of view, pinned at *pin*. */
+/** Returns the labels of the partitions in one entry of `run.partitions`. Each takes the first row that has room. */
+function namesInRows({ run, layout }, index) {
+  const [, partitions] = run.partitions[index];
+  const rows = []; // where the last name of each row ends
+  return partitions.flatMap((partition, number) => {
+    const servers = partition.filter((one) => layout.x.has(one));
+    if (!servers.length) return [];
+    const ids = servers.map((one) => run.processes[one].split(" ")[1]);
+    const which = ids.length > 4 ? `${ids.length} servers` : `server${ids.length > 1 ? "s" : ""} ${ids.join(", ")}`;
+    const text = `partition: ${which}`;
+    const width = pixels(text, PLAIN);
+    const from = Math.min(layout.x.get(servers[0]) - layout.half + 6, layout.width - width - 4);
+    const free = rows.findIndex((taken) => taken < from - 8);
+    const row = free < 0 ? rows.length : free;
+    if (row >= MAX_NAME_ROWS) return [];
+    rows[row] = from + width;
+    return { text, from, to: from + width, row, colour: COLOURS[run.colours[index][number] % COLOURS.length] };
+  });
+}
+
+/** Labels each partition with its servers, above its band or, once that is out of view, pinned at *pin*. Labels that
+ *  would reach down to those of the next partitions are left out. */
 function drawNames(diagram, layer, pin, top, bottom) {
   const { run, layout } = diagram;
-  const names = run.partitions.flatMap(([event, partitions], index) => {
+  const groups = run.partitions.flatMap(([event, partitions], index) => {
     const next = run.partitions[index + 1];
     const end = next && next[0] <= run.limit ? layout.y[next[0]] : layout.height;
     const begin = layout.y[event];
     if (partitions.length < 2 || event > run.limit || begin > bottom + 4 * NAME || end < pin + 3 * NAME) return [];
     const isPinned = begin < pin + 2 * NAME;
     if (Math.max(begin, pin + 4 * NAME) < top) return []; // its names are in an earlier strip of a printed diagram
-    const rows = []; // where the last name of each row ends
-    const visible = partitions.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
-    return visible.flatMap(([servers, number]) => {
-      if (!servers.length) return [];
-      const ids = servers.map((one) => run.processes[one].split(" ")[1]);
-      const which = ids.length > 4 ? `${ids.length} servers` : `server${ids.length > 1 ? "s" : ""} ${ids.join(", ")}`;
-      const text = `partition: ${which}`;
-      const width = pixels(text, PLAIN);
-      const from = Math.min(layout.x.get(servers[0]) - layout.half + 6, layout.width - width - 4);
-      const to = from + width;
-      const free = rows.findIndex((taken) => taken < from - 8);
-      const row = free < 0 ? rows.length : free;
-      if (row > 2) return [];
-      rows[row] = to;
-      const y = isPinned ? pin + 9 + NAME * row : begin - 15 - NAME * row;
-      return [{ text, from, to, y, isPinned, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
-    });
+    const yOf = ({ row }) => (isPinned ? pin + 9 + NAME * row : begin - 15 - NAME * row);
+    return [namesInRows(diagram, index).map((name) => ({ ...name, y: yOf(name), isPinned }))];
   });
+  const names = [];
+  let limit = Infinity; // the lowest y that is clear of all later groups
+  for (const group of groups.reverse()) {
+    if (group.every(({ y }) => y <= limit)) names.unshift(...group);
+    else for (const { from, y } of group) diagram.unlabelled?.add(`${from} ${y}`);
+    limit = Math.min(limit, ...group.map(({ y }) => y - NAME));
+  }
   const low = d3.max(
     names.filter(({ isPinned }) => isPinned),
     ({ y }) => y,

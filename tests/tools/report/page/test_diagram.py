@@ -350,3 +350,13 @@ def test_ten_thousand_events_stay_usable(chromium: Any, tmp_path: Path) -> None:
         assert page.locator("#details .why.dependency").count() == 1
         filter_key(page, "key7")
         assert page.locator("#table tbody tr").count() == 1
+
+
+@pytest.mark.long
+def test_names_of_partitions_never_overlap(large: Path, chromium: Any) -> None:
+    with opened(chromium, large, viewport=size("laptop")) as page:
+        for control in ("#fit", "#in"):
+            use(page, control)
+            names = boxes(page, "#canvas text.name")
+            assert_no_overlap(names)
+        assert names
