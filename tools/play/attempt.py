@@ -128,7 +128,7 @@ class Attempt:
         self._arrivals: dict[int, dict[int, Step]] = defaultdict(dict)
         for line, entry in enumerate(entries, 1):
             for position, change in enumerate(entry["changes"]):
-                links = [frozenset((one["from"], one["to"])) for one in change.get("transfers", ())]
+                links = [frozenset((one["from"], one["to"])) for one in change.get("messages", ()) if one.get("writes")]
                 step = Step(len(self.steps), line, self.now.changed_by(change), links)
                 self._add(_with_command(step, entry) if position == 0 and entry["type"] == "ok" else step, change)
         self.puts = self.named("put")

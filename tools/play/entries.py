@@ -31,6 +31,8 @@ class Message(Ends, total=False):
     vector: Clock
     """The receiver's version vector, which it sent with its pull."""
     writes: list[int]
+    keys: list[str]
+    """The key of each write."""
     clock: Clock
     """The sender's clock."""
     merged: Clock
@@ -48,12 +50,6 @@ class Seen(TypedDict):
 
     version: int
     clock: Clock
-
-
-class Transfer(Ends):
-    """An exchange that carried writes."""
-
-    keys: list[str]
 
 
 class Change(TypedDict, total=False):
@@ -79,7 +75,6 @@ class Change(TypedDict, total=False):
     relations: dict[int, dict[int, str]]
     """For a new version, whether others of its key are "before", "after" or "concurrent" (see write_relations.py)."""
     messages: list[Message]
-    transfers: list[Transfer]
     why: list[str]
     """The explanation of a get that returned a value or ERR_KEY. That of an ERR_DEP is in its result."""
     events: list[str]

@@ -123,7 +123,7 @@ class LiveCluster:
         stores = snapshot.get("clocks", [])
         exchanges = snapshot.get("exchanges", []) + snapshot.get("empty_exchanges", [])
         messages = sorted(exchanges + snapshot.get("lost", []), key=lambda message: message["time"])
-        siblings, told = snapshot.get("siblings", []), snapshot.get("told", [])
+        siblings = snapshot.get("siblings", [])
         writes = [write for source in stores + siblings + exchanges for write in source["versions"]]
         status = self._status_change(snapshot["status"]) if "status" in snapshot else {}
         change: Change = {
@@ -135,7 +135,6 @@ class LiveCluster:
             "clocks": {self._version(write): self._clock(write["clock"]) for write in writes},
             "node_clocks": {node["id"]: self._clock(node["clock"]) for node in snapshot.get("node_clocks", ())},
             "messages": [self._message(message) for message in messages],
-            "transfers": [{"from": one["from"], "to": one["to"], "keys": one["keys"]} for one in told],
             "why": snapshot.get("why", []),
             "events": [event.text for event in self._run.events[self._reported_events :]],
         }
@@ -192,6 +191,7 @@ class LiveCluster:
             "clock": self._clock(message["clock"]),
             "merged": self._clock(message["merged"]),
             "writes": [*map(self._version, message["versions"])],
+            "keys": [write["key"] for write in message["versions"]],
         }
         due = self._timers.restart([receiver], now)[receiver]
         if self._timers.are_running:

@@ -21,8 +21,8 @@ export const commentText = (plain) => plain.replace(isNote(plain) ? /^#> ?/ : /^
 export const labelOf = (entry) => (entry.by_gossip ? "wait for gossip" : entry.text);
 
 /** Says which keys a `gossip` has moved. */
-function describeTransfer({ ids, changes: [{ transfers = [] }] }) {
-  const own = transfers.filter(({ from, to }) => `${from} ${to}` === ids.join(" "));
+function describeGossip({ ids, changes: [{ messages = [] }] }) {
+  const own = messages.filter(({ from, to, lost }) => !lost && `${from} ${to}` === ids.join(" "));
   const names = abridged([...new Set(own.flatMap(({ keys }) => keys))], MAX_MOVED_KEYS, {
     show: (key) => shorten(key),
   });
@@ -39,7 +39,7 @@ export function outputOf(entry) {
     kind: "answer",
   }));
   if (store?.length === 0) output.push({ text: "(empty)", kind: "faint" });
-  if (f === "gossip" && type === "ok") output.push({ text: describeTransfer(entry), kind: "faint" });
+  if (f === "gossip" && type === "ok") output.push({ text: describeGossip(entry), kind: "faint" });
   if (answer !== undefined) output.push({ text: line(key, answer, length), kind: `answer ${version ? "" : answer}` });
   return [...output, ...errors.map((text) => ({ text, kind: "error" }))];
 }
