@@ -11,7 +11,7 @@ from base.system.text import NotTextError, clean, is_blank_or_comment
 from control.language import grammar
 from control.language.advice import suggest_fix
 from tools.play import goals, lessons
-from tools.play.entries import Progress, ScriptUpdate, Update
+from tools.play.entries import ExerciseProgress, ScriptUpdate, Update
 from tools.play.live_cluster import Json
 from tools.play.live_script import LiveScript
 
@@ -138,7 +138,7 @@ class PlayApi:
             "exercise": self._progress(exercise) if exercise else None,
         }
 
-    def _progress(self, exercise: lessons.Exercise) -> Progress:
+    def _progress(self, exercise: lessons.Exercise) -> ExerciseProgress:
         return {"task": exercise.task, "missing": goals.find_missing_part(exercise, self.script.executed())}
 
 

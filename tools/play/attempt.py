@@ -14,12 +14,12 @@ from base.formats.commands import CommandName
 from control.language import grammar
 from node.protocol.shaping import Shape
 from router import find_partitions
-from tools.play.entries import Change, Entry
+from tools.play.entries import ClusterChange, Entry
 from tools.play.live_cluster import held_versions
 
 
 @dataclass(frozen=True)
-class State:
+class ClusterState:
     """The cluster at one moment."""
 
     links: dict[int, set[int]] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class State:
         """Return whether a server is running, and that version is the winner of its key there."""
         return server in self.links and self.siblings(server, write.key)[:1] == [write.version]
 
-    def changed_by(self, change: Change) -> State:
+    def changed_by(self, change: ClusterChange) -> ClusterState:
         """Return the state after a change."""
         links = self.links | change.get("servers", {})
         held = held_versions(change)
@@ -70,7 +70,7 @@ class State:
         for (server, key), versions in held.items():
             stores[server][key] = versions
         shapes = {frozenset(map(int, ends.split())): shape for ends, shape in change.get("shapes", {}).items()}
-        return State(
+        return ClusterState(
             {server: set(neighbours) for server, neighbours in links.items() if neighbours is not None},
             self.connections | {client: servers or [] for client, servers in change.get("clients", {}).items()},
             stores,
@@ -85,7 +85,7 @@ class Step:
     index: int
     """The position among the steps."""
     line: int
-    state: State
+    state: ClusterState
     """The cluster after this step."""
     used_links: list[frozenset[int]]
     """The links that carried writes."""
@@ -124,7 +124,7 @@ class Attempt:
         """Follow the executed entries of a script."""
         self.commands = {line: entry for line, entry in enumerate(entries, 1) if entry["type"] != "skipped"}
         """The entry of each line that has a command, successful or not."""
-        self.steps = [Step(0, 0, State(), [])]
+        self.steps = [Step(0, 0, ClusterState(), [])]
         self._arrivals: dict[int, dict[int, Step]] = defaultdict(dict)
         for line, entry in enumerate(entries, 1):
             for position, change in enumerate(entry["changes"]):
@@ -137,14 +137,14 @@ class Attempt:
         self.writes = {put.version: put for put in self.puts}
         """The put of each version, unless that put was uncertain."""
 
-    def _add(self, step: Step, change: Change) -> None:
+    def _add(self, step: Step, change: ClusterChange) -> None:
         self.steps.append(step)
         for (server, _), versions in held_versions(change).items():
             for version in versions:
                 self._arrivals[version].setdefault(server, step)
 
     @property
-    def now(self) -> State:
+    def now(self) -> ClusterState:
         """The cluster after the latest step."""
         return self.steps[-1].state
 

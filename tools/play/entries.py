@@ -17,7 +17,7 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 Clock = dict[str, int]
 """A counter for each replica."""
 
-Cause = Literal["commands", "gossip", "failure", "disk"]
+DeviationCause = Literal["commands", "gossip", "failure", "disk"]
 """Why a run differs from that of its lesson."""
 
 Ends = TypedDict("Ends", {"from": int, "to": int})
@@ -52,7 +52,7 @@ class Seen(TypedDict):
     clock: Clock
 
 
-class Change(TypedDict, total=False):
+class ClusterChange(TypedDict, total=False):
     """How the cluster has changed. Empty fields are left out, except `whole` if there are `stores`."""
 
     servers: dict[int, list[int] | None]
@@ -85,7 +85,7 @@ class Change(TypedDict, total=False):
     """When those timers were restarted."""
 
 
-class Result(TypedDict, total=False):
+class LineResult(TypedDict, total=False):
     """The outcome of a line. The fields up to `error` are those of the master's JSON mode."""
 
     type: str
@@ -109,7 +109,7 @@ class Result(TypedDict, total=False):
     """The version that a put wrote or a get read."""
 
 
-class Entry(Result):
+class Entry(LineResult):
     """A line of the script, and its result once it is DONE."""
 
     text: str
@@ -119,7 +119,7 @@ class Entry(Result):
     origin: int | None
     """Its index in the lesson, or None if it is not one of a lesson's own lines (see original_lesson.py)."""
     state: int
-    changes: list[Change]
+    changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
     revision: int
     """The revision in which the entry last changed."""
@@ -149,7 +149,7 @@ class ScriptUpdate(TypedDict):
     """If the latest change was a command, the index of its first line."""
     branch: int | None
     """If that command has removed the later lines, how many lines it has kept."""
-    deviations: dict[Cause, int]
+    deviations: dict[DeviationCause, int]
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
     gossip: bool
     interval: float
@@ -158,7 +158,7 @@ class ScriptUpdate(TypedDict):
     entries: dict[int, Entry]
 
 
-class Progress(TypedDict):
+class ExerciseProgress(TypedDict):
     """How far an exercise is solved."""
 
     task: str
@@ -176,4 +176,4 @@ class Update(ScriptUpdate):
     """Whether the script opens with the clocks shown."""
     disks: bool
     lesson: bool
-    exercise: Progress | None
+    exercise: ExerciseProgress | None

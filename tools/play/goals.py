@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from base.system.display import listed, printable
 from checking.outcomes.analysis import Outcomes, outcomes
-from tools.play.attempt import Attempt, State, Step
+from tools.play.attempt import Attempt, ClusterState, Step
 from tools.play.entries import Entry
 from tools.play.lessons import Exercise
 from tools.play.live_cluster import MAX_VALUE_LENGTH
@@ -46,9 +46,9 @@ def _judge(scenarios: Iterable[str | None], if_none: str) -> str | None:
 # -- partitions --------------------------------------------------------------------------------------------
 
 
-def _is_relay(state: State) -> bool:
+def _is_relay(state: ClusterState) -> bool:
     """Return whether servers 1 and 2 can reach each other, but not without server 0."""
-    others = State({server: neighbours - {0} for server, neighbours in state.links.items() if server != 0})
+    others = ClusterState({server: neighbours - {0} for server, neighbours in state.links.items() if server != 0})
     return state.can_reach(1, 2) and others.separates(1, 2)
 
 
@@ -83,7 +83,7 @@ def _stays_without_relay(attempt: Attempt, read: Step) -> str | None:
 def _star_without_hub(attempt: Attempt) -> str | None:
     leaves = {1, 2, 3, 4}
 
-    def is_star(state: State) -> bool:
+    def is_star(state: ClusterState) -> bool:
         return all(state.links.get(leaf) == {0} for leaf in leaves)
 
     if is_star(attempt.now):
@@ -121,7 +121,7 @@ def _lossy_and_broken(attempt: Attempt) -> str | None:
 
 
 def _stays_in_pair(attempt: Attempt) -> str | None:
-    def is_split(state: State) -> bool:
+    def is_split(state: ClusterState) -> bool:
         return [len(partition) for partition in state.partitions] == [2, 2]
 
     puts = [put for put in attempt.puts if is_split(put.state)]

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from control.language import grammar
 from daadkvs import Run
-from tools.play.entries import Change, Clock, Message, Result, Seen
+from tools.play.entries import Clock, ClusterChange, LineResult, Message, Seen
 from tools.play.gossip_timers import GossipTimers
 
 MAX_VALUE_LENGTH = 100
@@ -59,7 +59,7 @@ class LiveCluster:
         self._gossip_start: int | None = None
         """While `let_gossip` runs, the time of the run at which it began."""
 
-    def execute(self, first: int, lines: Sequence[str]) -> list[Result]:
+    def execute(self, first: int, lines: Sequence[str]) -> list[LineResult]:
         """Execute *lines*, which are numbered from *first*, and return the result of each."""
         results = [_parse(line) for line in lines]
         # The master's JSON mode accepts more than a script may contain, so invalid lines are not sent.
@@ -70,11 +70,11 @@ class LiveCluster:
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
 
-    def let_gossip(self) -> list[Change]:
+    def let_gossip(self) -> list[ClusterChange]:
         """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""
         self._gossip_start = start = _milliseconds(self._run.resume_gossip()["time"])
-        resumed: Change = {"timers": self._timers.resume(start), "time": start}
-        change: Change = {}
+        resumed: ClusterChange = {"timers": self._timers.resume(start), "time": start}
+        change: ClusterChange = {}
         deadline = time.monotonic() + MAX_GOSSIP_SECONDS
         while not self._has_converged() and time.monotonic() < deadline:
             time.sleep(GOSSIP_POLL_SECONDS)
@@ -83,7 +83,7 @@ class LiveCluster:
         self._gossip_start = None
         return [resumed, change]
 
-    def observe_round(self) -> Change:
+    def observe_round(self) -> ClusterChange:
         """Like `observe`, but let a round of gossip finish, so that the page gets its exchanges together."""
         changes = [self.observe()]
         while "messages" in changes[-1] and len(changes) < MAX_ROUND_POLLS:
@@ -95,9 +95,9 @@ class LiveCluster:
         links = self._reported_status.get("servers", {})
         return all(self._stores[server] == self._stores[other] for server in links for other in links[server] or ())
 
-    def _result(self, line: int, answer: Json) -> Result:
+    def _result(self, line: int, answer: Json) -> LineResult:
         copied = ("type", "f", "ids", "key", "server", "why", "error")
-        result = cast("Result", {name: answer[name] for name in copied if name in answer})
+        result = cast("LineResult", {name: answer[name] for name in copied if name in answer})
         self._command_time = _milliseconds(answer["time"] - answer["took"] // 2)
         match answer:
             case {"f": "joinServer", "type": "ok", "ids": [server_id]}:
@@ -116,7 +116,7 @@ class LiveCluster:
             result["version"] = self._version(answer)
         return result
 
-    def observe(self) -> Change:
+    def observe(self) -> ClusterChange:
         """Return the change since the previous call."""
         snapshot = self._run.snapshot(self._snapshot_number)
         self._snapshot_number = snapshot["number"]
@@ -126,7 +126,7 @@ class LiveCluster:
         siblings = snapshot.get("siblings", [])
         writes = [write for source in stores + siblings + exchanges for write in source["versions"]]
         status = self._status_change(snapshot["status"]) if "status" in snapshot else {}
-        change: Change = {
+        change: ClusterChange = {
             **status,
             **self._restart_timers(status.get("servers", {}), _milliseconds(snapshot["time"])),
             "stores": {store["id"]: {one["key"]: self._version(one) for one in store["versions"]} for store in stores},
@@ -139,7 +139,7 @@ class LiveCluster:
             "events": [event.text for event in self._run.events[self._reported_events :]],
         }
         self._reported_events = len(self._run.events)
-        change = cast("Change", {name: value for name, value in change.items() if value})
+        change = cast("ClusterChange", {name: value for name, value in change.items() if value})
         if stores:
             change["whole"] = [store["id"] for store in snapshot["stores"] if "whole" in store]
         for server in change.get("whole", ()):
@@ -148,14 +148,14 @@ class LiveCluster:
             self._stores[server][key] = versions
         return change
 
-    def _restart_timers(self, changed_links: Iterable[int], now: int) -> Change:
+    def _restart_timers(self, changed_links: Iterable[int], now: int) -> ClusterChange:
         """Return the fields `timers` and `time`, for the servers that have new links or have accepted a put."""
         now = self._command_time or now
         timers = self._timers.restart({*changed_links, *self._writers}, now)
         self._writers, self._command_time = set(), None
         return {"timers": timers, "time": now} if timers and self._timers.are_running else {}
 
-    def _status_change(self, status: Json) -> Change:
+    def _status_change(self, status: Json) -> ClusterChange:
         before = self._reported_status
         self._reported_status = {
             "servers": {server["id"]: server.get("links") for server in status["servers"]},
@@ -166,7 +166,7 @@ class LiveCluster:
             name: dict(item for item in states.items() if item not in before.get(name, {}).items())
             for name, states in self._reported_status.items()
         }
-        return cast("Change", changed)
+        return cast("ClusterChange", changed)
 
     def _siblings(self, store: Json) -> dict[str, list[int]]:
         by_key = groupby(store["versions"], itemgetter("key"))
@@ -216,18 +216,18 @@ class LiveCluster:
         return f"{server_id}.{bisect(self._starts[server_id], next_put) - 1}"
 
 
-def held_versions(change: Change) -> dict[tuple[int, str], list[int]]:
+def held_versions(change: ClusterChange) -> dict[tuple[int, str], list[int]]:
     """Return the siblings, the winner first, for each server and key that a change mentions."""
     stores, siblings = change.get("stores", {}), change.get("siblings", {})
     winners = {(server, key): [version] for server, store in stores.items() for key, version in store.items()}
     return winners | {(server, key): many for server, store in siblings.items() for key, many in store.items()}
 
 
-def _merge_changes(earlier: Change, later: Change) -> Change:
+def _merge_changes(earlier: ClusterChange, later: ClusterChange) -> ClusterChange:
     """Return one change with the effect of two."""
     first: Json = {**earlier}
     joined = {name: first.get(name, []) + items for name, items in later.items() if isinstance(items, list)}
-    merged = cast("Change", _overlay(first, {**later}) | joined)
+    merged = cast("ClusterChange", _overlay(first, {**later}) | joined)
     for (server, key), versions in held_versions(later).items():
         if len(versions) == 1:
             merged.get("siblings", {}).get(server, {}).pop(key, None)
@@ -243,12 +243,12 @@ def _milliseconds(nanoseconds: int) -> int:
     return nanoseconds // 1_000_000
 
 
-def _length_of(value: str) -> Result:
+def _length_of(value: str) -> LineResult:
     """Return the field `length`, if the page gets only the start of this value."""
     return {"length": len(value)} if len(value) > MAX_VALUE_LENGTH else {}
 
 
-def _parse(line: str) -> Result:
+def _parse(line: str) -> LineResult:
     """Return the part of a line's result that is known without executing it."""
     try:
         command = grammar.parse(line.encode())

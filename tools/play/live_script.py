@@ -29,11 +29,11 @@ from uuid import uuid4
 from daadkvs import DaadkvsError, Run
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
-from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Change, Entry, Result, ScriptUpdate
+from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, ClusterChange, Entry, LineResult, ScriptUpdate
 from tools.play.live_cluster import LiveCluster
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
-from tools.play.undo_stack import ScriptVersion, Source, UndoStack
+from tools.play.undo_stack import ScriptSource, ScriptVersion, UndoStack
 from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
@@ -56,7 +56,7 @@ class LiveScript:
         self._has_gossip_steps = False
         self._changed = threading.Condition()
         self._entries: list[Entry] = []
-        self._source = Source("", "", OriginalLesson([]))
+        self._source = ScriptSource("", "", OriginalLesson([]))
         self._undo_stack = UndoStack()
         self._released = 0
         """How many entries may be executed; the rest are WAITING."""
@@ -151,7 +151,7 @@ class LiveScript:
             elif not file_name and not lessons.is_lesson(lines):
                 lines = [self._header(), *lines]
             self._begin_change()
-            self._source = Source(uuid4().hex, file_name, OriginalLesson(lines))
+            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines))
             self._is_unsaved = False
             self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
 
@@ -329,9 +329,9 @@ class LiveScript:
         self._revision += 1
         self._changed.notify_all()
 
-    def _update(self, entry: Entry, state: int, result: Result) -> None:
+    def _update(self, entry: Entry, state: int, result: LineResult) -> None:
         self._publish()
-        cast("Result", entry).update(result)
+        cast("LineResult", entry).update(result)
         entry.update({"state": state, "revision": self._revision})
 
     def _is_replaced(self, generation: int) -> bool:
@@ -390,7 +390,7 @@ class LiveScript:
                 self._record(generation, done, result, *map(relations.annotate, [*changes, cluster.observe()]))
                 done += 1
 
-    def _record(self, generation: int, index: int, result: Result, *changes: Change) -> None:
+    def _record(self, generation: int, index: int, result: LineResult, *changes: ClusterChange) -> None:
         with self._changed:
             if not self._is_replaced(generation):
                 entry = self._entries[index]

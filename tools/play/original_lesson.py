@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 
 from tools.play import lessons
-from tools.play.entries import Cause, Entry
+from tools.play.entries import DeviationCause, Entry
 
 
 class OriginalLesson:
@@ -42,9 +42,9 @@ class OriginalLesson:
         origins = [entry["origin"] for entry in passed if entry["origin"] is not None and entry["plain"]]
         return lessons.next_command(self.lines, origins[-1] + 1 if origins else 0)
 
-    def deviations(self, executed: Sequence[Entry], gossips: bool) -> dict[Cause, int]:
+    def deviations(self, executed: Sequence[Entry], gossips: bool) -> dict[DeviationCause, int]:
         """Return why a run differs from the lesson's, with the index of the first entry that each cause affects."""
-        first: dict[Cause, int] = {}
+        first: dict[DeviationCause, int] = {}
         if self.lines:
             if gossips and not self.allows_gossip:
                 first["gossip"] = 0
@@ -52,7 +52,7 @@ class OriginalLesson:
                 first.setdefault(cause, index)
         return first
 
-    def _differences(self, executed: Sequence[Entry]) -> Iterator[tuple[Cause, int]]:
+    def _differences(self, executed: Sequence[Entry]) -> Iterator[tuple[DeviationCause, int]]:
         expected = 0
         for index, entry in enumerate(executed):
             if (origin := entry["origin"]) is None:

@@ -11,7 +11,7 @@ from tools.play.original_lesson import OriginalLesson
 MAX_UNDO = 200
 
 
-class Source(NamedTuple):
+class ScriptSource(NamedTuple):
     """Where a script came from. Its versions share this until another script is opened."""
 
     token: str
@@ -22,7 +22,7 @@ class Source(NamedTuple):
 class ScriptVersion(NamedTuple):
     """A script without its results, which a replay computes again."""
 
-    source: Source
+    source: ScriptSource
     lines: list[str]
     origins: list[int | None]
     released: int

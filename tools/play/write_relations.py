@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from itertools import chain
 
-from tools.play.entries import Change, Clock
+from tools.play.entries import Clock, ClusterChange
 from tools.play.live_cluster import held_versions
 from vector_clock import Replica, VectorClock
 
@@ -26,7 +26,7 @@ class WriteRelations:
         self._held: dict[str, dict[int, list[int]]] = defaultdict(dict)
         """For each key, the versions that each server holds and each client remembers."""
 
-    def annotate(self, change: Change) -> Change:
+    def annotate(self, change: ClusterChange) -> ClusterChange:
         """Return the next change, with the field `relations` if it has a write that can meet another."""
         stored = held_versions(change)
         new = {(one, key) for (_, key), versions in stored.items() for one in versions if one not in self._clocks}
