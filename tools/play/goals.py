@@ -271,6 +271,10 @@ def _items(put: Step) -> set[str]:
     return {" ".join(item.split()) for item in cart.split("+")} - {""}
 
 
+def _quoted(items: set[str]) -> str:
+    return listed(f"“{item[:MAX_VALUE_LENGTH]}”" for item in sorted(items))
+
+
 def _conflicts(attempt: Attempt) -> Iterator[_Conflict]:
     known = set()
     for step in attempt.steps:
@@ -285,8 +289,9 @@ def _conflicts(attempt: Attempt) -> Iterator[_Conflict]:
 def _merges(attempt: Attempt, put: Step, items: set[str], servers: set[int]) -> str | None:
     """Check that a put has all *items*, and becomes the only version on all *servers*."""
     if lost := items - _items(put):
-        names = listed(f"“{item[:MAX_VALUE_LENGTH]}”" for item in sorted(lost))
-        return f"The cart in line {put.line} has lost {names}. Keep every item, with + between them."
+        new = _items(put) - items
+        difference = f"has {_quoted(new)} instead of {_quoted(lost)}" if new else f"has lost {_quoted(lost)}"
+        return f"The cart in line {put.line} {difference}. Keep every item, with + between them."
     for step in attempt.after(put):
         if all(step.state.siblings(server, put.key) == [put.version] for server in servers):
             return None
