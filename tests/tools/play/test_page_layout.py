@@ -9,9 +9,11 @@ import pytest
 from support.pages import resize
 from support.play_page import (
     LAPTOP,
+    LECTURE,
     OVERLAPS,
     PHONE,
     assert_unmoved,
+    centre,
     expect,
     open_lesson,
     places,
@@ -45,6 +47,34 @@ def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess
     before = places(page)
     shown(page, len(play.do("killServer 2")))
     assert_unmoved(before, places(page))
+
+
+def open_chain(page: Any, play: PlayProcess, length: int) -> None:
+    servers = range(length)
+    cuts = [f"breakConnection {one} {other}" for one in servers for other in servers[one + 2 :]]
+    writes = ["joinClient 10 0", f"joinClient 11 {length - 1}", "put 10 k red", "put 11 k blue", "stabilize"]
+    play.post("write", text="\n".join([*(f"joinServer {server}" for server in servers), *cuts, *writes]))
+    line = len(play.until_done())
+    page.reload()  # skips the animation
+    shown(page, line)
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_chain_has_room_for_its_clocks_and_arrows(page: Any, play: PlayProcess) -> None:
+    resize(page, LECTURE)
+    open_chain(page, play, 5)
+    page.click("#clocks")
+    shown(page)
+    assert page.is_hidden("#cramped") and page.evaluate(OVERLAPS) == []
+    page.click("#clocks")
+    resize(page, PHONE)
+    open_chain(page, play, 7)
+    page.mouse.click(*centre(page, 3))
+    shown(page)
+    assert page.locator(".carry").count() == 4
+    (x1, y1), (x2, y2) = centre(page, 3), centre(page, 4)
+    page.mouse.click((x1 + x2) / 2, (y1 + y2) / 2)
+    expect(page, "#lines li:last-child", "breakConnection 3 4")
 
 
 def test_values_are_cut_only_where_there_is_no_room(page: Any, play: PlayProcess) -> None:

@@ -1,4 +1,4 @@
-// Computes where servers and clients go. A group (see groups.js) that is a chain becomes a row; any other becomes a ring.
+// Computes where servers and clients go. A group (see groups.js) becomes a ring, or a row if it is a chain that fits.
 //
 // A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
 // extends to the left (-1) or right (1). `labels` has the sizes from measureLabels in labels.js. A `squeeze` is
@@ -20,12 +20,23 @@ const PARTITION_GAP = 34;
 const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
 const MAX_ROWS = 12;
 const MAX_SCALE = 1.45;
+export const MIN_SCALE = 11.1 / 16; // a write's clock, which has 16 px in picture.css, must keep 11 px
+const MIN_GAIN = 1.15; // a less orderly layout must be this much larger
 
 /** Returns {positions, scale} for a stage of this size, where positions maps ids to nodes. */
-export function layOut(state, { width, height }, labels, squeeze) {
+export function layOut(state, size, labels, squeeze) {
+  const canCurl = ({ members, isChain }) => isChain && members.length > 3;
+  const straight = layOutGroups(state, state.groups, size, labels, squeeze);
+  if (straight.scale >= MIN_SCALE || !state.groups.some(canCurl)) return straight;
+  const rings = state.groups.map((group) => (canCurl(group) ? { ...group, isChain: false } : group));
+  const curled = layOutGroups(state, rings, size, labels, squeeze);
+  return curled.scale > straight.scale * MIN_GAIN ? curled : straight;
+}
+
+function layOutGroups(state, groups, { width, height }, labels, squeeze) {
   const clientsOf = (server) => [...state.clients.keys()].filter((id) => state.clients.get(id)?.[0] === server);
   const seats = (server) => clientsOf(server).map((id) => ({ id, isSlow: state.shape(id, server) }));
-  const blocks = state.groups.map(({ members, isChain }) => {
+  const blocks = groups.map(({ members, isChain }) => {
     const isSlow = members.some((id) => members.some((other) => state.shape(id, other)));
     const spacing = Math.max(labels.server.width + 18, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH);
     if (isChain) return row(members, clientsOf, spacing, labels, squeeze);
@@ -185,7 +196,7 @@ export function pack(boxes, width, height) {
     const rows = splitIntoRows(boxes, count);
     const totalHeight = span(rows.map(({ top, bottom }) => bottom - top));
     const scale = Math.min(MAX_SCALE, width / Math.max(...rows.map((one) => one.width)), height / totalHeight);
-    if (scale > best.scale * 1.15) best = { rows, totalHeight, scale };
+    if (scale > best.scale * MIN_GAIN) best = { rows, totalHeight, scale };
   }
   const { rows, totalHeight, scale } = best;
   const positions = new Map();

@@ -2,11 +2,10 @@
 // Before its clocks get too small, the nodes move closer together instead, and then a lesson gives up their fixed
 // places. If that is not enough, the diagram has no clocks. Long values are cut only as far as the room requires.
 
-import { hasCollisions, layOut } from "./cluster-layout.js";
+import { hasCollisions, layOut, MIN_SCALE } from "./cluster-layout.js";
 import { layOutFixed } from "./fixed-layout.js";
 import { MAX_LENGTHS, measureLabels } from "./labels.js";
 
-const MIN_SCALE = 11.1 / 16; // a write's clock, which has 16 px in picture.css, must keep 11 px
 const MIN_SCALE_FOR_VALUES = 13 / 16; // a diagram shrinks no further to show more of a value
 const PHONE_HEIGHTS = [180, 240, 300, 360, 420, 480, 540]; // pixels
 const MAX_SQUEEZED_NODES = 20; // with more, the search is slow, and unlikely to succeed

@@ -2,10 +2,12 @@
 // They appear on the link under the mouse, and on those of the selected server.
 
 import { svgElement, update } from "./elements.js";
-import { alongCurve } from "./geometry.js";
+import { alongCurve, distance } from "./geometry.js";
 
 const MAX_LINKS = 9; // with more, the arrows of a server would cover each other
 const POSITION = 0.68; // on the way from the sender to the receiver
+const RADIUS = 12; // pixels, at any scale
+const MIN_LENGTH = 7 * RADIUS; // the arrows would hide a shorter link, so they go beside it
 
 export class LinkArrows {
   hovered = null; // one of the picture's lines
@@ -48,13 +50,16 @@ export class LinkArrows {
 
   draw(from, to, bend) {
     const [start, end] = [from, to].map((id) => this.picture.positions.get(id));
-    const { x, y } = alongCurve(start, end, bend, POSITION);
+    const isShort = distance(start, end) < MIN_LENGTH;
+    const { x, y } = isShort
+      ? alongCurve(start, end, bend + 1.7 * RADIUS, 0.5)
+      : alongCurve(start, end, bend, POSITION);
     const degrees = (Math.atan2(end.y - start.y, end.x - start.x) * 180) / Math.PI;
     return svgElement(
       "g",
       { class: "carry", "data-ends": `${from} ${to}`, transform: `translate(${x} ${y}) rotate(${degrees})` },
       svgElement("title", {}, `Gossip from ${from} to ${to}`),
-      svgElement("circle", { r: 12 }),
+      svgElement("circle", { r: RADIUS }),
       svgElement("path", { d: "M-6 0H6M1 -5L6 0L1 5" }),
     );
   }
