@@ -20,6 +20,11 @@ PHONE = {"width": 390, "height": 780}
 
 BRANCH_UNDO = "#notice button:text('Undo')"
 
+IS_IN_VIEW = """node => {
+    const {x, y, width, height} = node.getClientRects()[0];
+    return node.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+}"""
+
 OVERLAPS = """(allowsLines) => {
     const all = (selector) => [...document.querySelectorAll(selector)];
     const boxes = (selector) => all(selector).map((node) => [node.textContent, node.getBoundingClientRect()]);

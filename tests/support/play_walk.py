@@ -185,7 +185,7 @@ class PlayWalk:
 
     def add_lines(self, act: Callable[[], object], expected: list[str] | None = None) -> list[str]:
         """Check that an action only adds lines, at the shown one. Without *expected*, each must have an effect."""
-        if "Playing again" in self.page.text_content("#notice"):  # the line on the screen must not move on
+        if "Playing at" in self.page.text_content("#notice"):  # the line on the screen must not move on
             self.page.locator("#pause").evaluate("button => button.textContent === 'Pause' && button.onclick()")
             wait_for_frame(self.page)
         selected = "".join(re.findall(r"line (\d+)", self.page.text_content("#notice p:last-child")))

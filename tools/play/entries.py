@@ -141,10 +141,12 @@ class ScriptUpdate(TypedDict):
     token: str
     """Identifies one opening of a script, also among different runs of play."""
     edition: int
-    """How often the lines have been changed, which includes Undo and Redo."""
+    """Identifies the lines. Each change gets a new number, and Undo and Redo return to an earlier one."""
     can_undo: bool
     can_redo: bool
     unsaved: bool
+    rewritten: bool
+    """Whether the latest change was Open or Edit."""
     inserted: int | None
     """If the latest change was a command, the index of its first line."""
     branch: int | None

@@ -23,6 +23,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
+from itertools import count
 from typing import cast
 from uuid import uuid4
 
@@ -58,6 +59,7 @@ class LiveScript:
         self._entries: list[Entry] = []
         self._source = ScriptSource("", "", OriginalLesson([]))
         self._undo_stack = UndoStack()
+        self._new_editions = count(1)
         self._released = 0
         """How many entries may be executed; the rest are WAITING."""
         # ScriptUpdate describes these.
@@ -66,6 +68,7 @@ class LiveScript:
         self._replayed = 0
         self._edition = 0
         self._is_unsaved = False
+        self._is_rewritten = False
         self._inserted: int | None = None
         self._branch: int | None = None
         self._failure = ""
@@ -112,9 +115,10 @@ class LiveScript:
                 "can_undo": self._undo_stack.can_undo,
                 "can_redo": self._undo_stack.can_redo,
                 "unsaved": self._is_unsaved,
+                "rewritten": self._is_rewritten,
                 "inserted": self._inserted,
                 "branch": self._branch,
-                "deviations": self._source.lesson.deviations(self.executed(), self._gossips),
+                "deviations": self._source.lesson.deviations(self._entries, self._gossips),
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
@@ -204,9 +208,8 @@ class LiveScript:
             stops_gossip = self._gossips and not lesson.allows_gossip
             self._begin_change(stops_gossip)
             origins: list[int | None] = [*range(len(lesson.lines))]
-            self._show(
-                ScriptVersion(self._source, [*lesson.lines], origins, stop, False, False if stops_gossip else None)
-            )
+            gossips = False if stops_gossip else None
+            self._show(ScriptVersion(self._edition, self._source, [*lesson.lines], origins, stop, False, gossips))
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -225,11 +228,11 @@ class LiveScript:
         with self._changed:
             self._splice(self._released, self._released, [], lessons.next_stop(self.lines(), self._released))
 
-    def go_back(self, count: int) -> None:
-        """Return to the cluster after the first *count* lines. The later lines wait to be executed again."""
+    def go_back(self, place: int) -> None:
+        """Return to the cluster after the first *place* lines. The later lines wait to be executed again."""
         with self._changed:
-            if count < self._released:
-                self._splice(count, len(self._entries), _reset(self._entries[count:]), count)
+            if place < self._released:
+                self._splice(place, len(self._entries), _reset(self._entries[place:]), place)
 
     def set_gossip(self, gossips: bool) -> None:
         """Switch gossip on or off by replaying the script in a new cluster."""
@@ -252,7 +255,7 @@ class LiveScript:
 
     def _version(self) -> ScriptVersion:
         origins = [entry["origin"] for entry in self._entries]
-        return ScriptVersion(self._source, self.lines(), origins, self._released, self._is_unsaved)
+        return ScriptVersion(self._edition, self._source, self.lines(), origins, self._released, self._is_unsaved)
 
     def _entries_of(self, version: ScriptVersion) -> list[Entry]:
         """Return new entries for a version, with a header that says whether gossip is on now."""
@@ -263,13 +266,16 @@ class LiveScript:
         """Keep the current version for `undo`. Every change of the lines starts with this."""
         if self._edition:  # there is no script before the first
             self._undo_stack.push(self._version()._replace(gossips=stops_gossip or None))
-        self._edition += 1
-        self._is_unsaved, self._inserted, self._branch = True, None, None
+        self._set_edition(next(self._new_editions))
+        self._is_unsaved = True
 
     def _restore(self, version: ScriptVersion) -> None:
-        self._edition += 1
-        self._inserted = self._branch = None
+        self._set_edition(version.edition)
         self._show(version)
+
+    def _set_edition(self, edition: int) -> None:
+        self._edition = edition
+        self._is_rewritten, self._inserted, self._branch = False, None, None
 
     def _show(self, version: ScriptVersion) -> None:
         """Make a version the current one, without animating it. Failures from outside are not repeated."""
@@ -287,6 +293,7 @@ class LiveScript:
         self._splice(self._released, self._released, [*map(_new_entry, lines)], self._released + len(lines))
 
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
+        self._is_rewritten = True
         self._replace_entries([*map(_new_entry, lines, self._source.lesson.origins(lines))], released)
 
     def _replace_entries(self, new: Sequence[Entry], released: int) -> None:

@@ -42,21 +42,24 @@ class OriginalLesson:
         origins = [entry["origin"] for entry in passed if entry["origin"] is not None and entry["plain"]]
         return lessons.next_command(self.lines, origins[-1] + 1 if origins else 0)
 
-    def deviations(self, executed: Sequence[Entry], gossips: bool) -> dict[DeviationCause, int]:
-        """Return why a run differs from the lesson's, with the index of the first entry that each cause affects."""
+    def deviations(self, entries: Sequence[Entry], gossips: bool) -> dict[DeviationCause, int]:
+        """Return why a run differs from the lesson's, with the index of the first entry that each cause affects.
+
+        A changed command counts before it has run, but not once it has failed.
+        """
         first: dict[DeviationCause, int] = {}
         if self.lines:
             if gossips and not self.allows_gossip:
                 first["gossip"] = 0
-            for cause, index in self._differences(executed):
+            for cause, index in self._differences(entries):
                 first.setdefault(cause, index)
         return first
 
-    def _differences(self, executed: Sequence[Entry]) -> Iterator[tuple[DeviationCause, int]]:
+    def _differences(self, entries: Sequence[Entry]) -> Iterator[tuple[DeviationCause, int]]:
         expected = 0
-        for index, entry in enumerate(executed):
+        for index, entry in enumerate(entries):
             if (origin := entry["origin"]) is None:
-                if entry["type"] not in ("skipped", "error") and _can_change_cluster(entry["plain"]):
+                if entry.get("type") != "error" and _can_change_cluster(entry["plain"]):
                     yield "commands", index
             else:
                 if any(map(_can_change_cluster, self._plain[expected:origin])):  # the user has removed them

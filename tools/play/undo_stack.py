@@ -22,6 +22,7 @@ class ScriptSource(NamedTuple):
 class ScriptVersion(NamedTuple):
     """A script without its results, which a replay computes again."""
 
+    edition: int
     source: ScriptSource
     lines: list[str]
     origins: list[int | None]

@@ -183,7 +183,7 @@ def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess, cont
 
 @pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) -> None:
-    """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo."""
+    """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo, which returns."""
     shown(page, len(play.do(*(f"put 10 k {line}" for line in range(9, 13)))))
     for controls, line in (([9, "#step"], 10), ([9, "#step", 11], 11), ([9, "#step", 12], 12), (["#pause"], 12)):
         for control in controls:
@@ -194,7 +194,7 @@ def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) ->
         assert (play.lines()[line:], page.inner_text("#pause")) == (["get 10 k"], "Pause")
         page.click("#undo")
         page.locator("#lines .answer").wait_for(state="detached")
-        shown(page, 12)
+        shown(page, line)
     page.click("#lines :text('k 9')")
     page.click("#step")
     shown(page)

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from support.pages import resize
 from support.play_page import (
+    IS_IN_VIEW,
     PHONE,
     centre,
     enter,
@@ -99,12 +100,6 @@ def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess)
     assert play.lines()[INITIAL_LINES:] == ["# the end"]
 
 
-IS_IN_VIEW = """node => {
-    const {x, y, width, height} = node.getClientRects()[0];
-    return node.contains(document.elementFromPoint(x + width / 2, y + height / 2));
-}"""
-
-
 @pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     def check(text: str) -> None:
@@ -147,6 +142,19 @@ def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, sc
             shown(page)
             assert page.evaluate(SHOWS_CONTROLS), node
             assert screen != "wide" or page.evaluate("scrollY") == scrolled
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_picture_stays_in_view_with_a_why_card(page: Any, play: PlayProcess) -> None:
+    resize(page, PHONE)
+    shown(page, len(play.do("put 10 k one", "createConnection 10 1", "breakConnection 10 0", "get 10 k")))
+    enter(page, "why")
+    expect(page, "#query", "ERR_DEP")
+    shown(page)
+    page.mouse.click(*centre(page, 1))
+    expect(page, "#inspector h2", "Server 1")
+    shown(page)
+    assert page.evaluate(SHOWS_CONTROLS) and page.locator("#stage").bounding_box()["y"] >= 0
 
 
 def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:

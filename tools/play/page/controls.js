@@ -44,6 +44,7 @@ export function bindControls(playback, dialogs, actions) {
   };
   field.oninput = () => {
     viewState.drafts.command = field.value;
+    playback.hold();
   };
   const submit = async (execute) => {
     const typed = field.value;

@@ -7,9 +7,10 @@ const DISK = "This page describes the lesson with a server’s data deleted, whi
 
 const alternatives = new Intl.ListFormat("en-GB", { type: "disjunction" });
 
-/** Returns the contents of the warning for the line on the screen, which are empty if it needs none. */
-export function deviationWarning({ status, line }, restoreLesson) {
-  const applies = (cause) => status.deviations[cause] <= line;
+/** Returns the contents of the warning for the step on the screen, which are empty if it needs none. */
+export function deviationWarning({ status, line, step }, restoreLesson) {
+  const lastLine = Math.max(line, step.lastCommand + 1); // a removed command affects the line that followed it
+  const applies = (cause) => status.deviations[cause] <= lastLine;
   const names = Object.entries(CAUSES).flatMap(([cause, name]) => (applies(cause) ? name : []));
   const sentences = [
     names.length && `This page describes the lesson without ${alternatives.format(names)}.`,

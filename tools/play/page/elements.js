@@ -42,6 +42,12 @@ export function update(node, ...children) {
   if (!copy.isEqualNode(node)) node.replaceChildren(...copy.childNodes);
 }
 
+/** Moves a section to the top of the panel, which on a phone is next to the picture, and scrolls to it once it is drawn. */
+export function bringToTop(section) {
+  if (section.previousElementSibling) section.parentNode.prepend(section);
+  requestAnimationFrame(() => section.scrollIntoView({ block: "nearest" }));
+}
+
 const ruler = document.createElement("canvas").getContext("2d");
 const { fontFamily } = getComputedStyle(document.body);
 

@@ -4,7 +4,7 @@
 import { isFocusChosen, moveFocus } from "../../report/page/focus.js";
 import { swatch } from "./colours.js";
 import { cut, gossip, isolate, kill, link, restart } from "./commands.js";
-import { button, byId, element, nameServers, shorten, update } from "./elements.js";
+import { bringToTop, button, byId, element, nameServers, shorten, update } from "./elements.js";
 import { interceptLines } from "./paste.js";
 import { showFailure } from "./sender.js";
 import { DONE, WAITING } from "./timeline.js";
@@ -85,10 +85,10 @@ export class Inspector {
     viewState.node = id;
     this.render(view);
     if (this.id === null) return;
+    bringToTop(this.box);
     this.fillFields(view);
     if (this.form.hidden) moveFocus(isFocusChosen() ? this.details.querySelector("button") : this.box);
     else this.offerValue();
-    this.box.scrollIntoView({ block: "nearest" }); // focus() doesn't scroll to what has the focus already
   }
 
   /** Fills in what the user has typed, or else the key on the screen and a suggested value. */

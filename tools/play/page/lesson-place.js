@@ -25,7 +25,7 @@ export class LessonPlace {
     const reached = steps.findLastIndex((step) => hasBegun(step, lastRun));
     if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.read.reached);
     else if (reached < Math.min(this.read.reached, this.read.dismissed)) {
-      this.returnTo({ index: Math.max(reached, 0), isOver: true }); // after Undo, or Back in another tab
+      this.returnTo({ index: Math.max(reached, 0), isOver: true }); // after Back in another tab
     }
     Object.assign(this, { steps, entries });
     Object.assign(this.read, { reached, dismissed: Math.min(this.read.dismissed, steps.length - 2) });

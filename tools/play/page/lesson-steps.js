@@ -36,8 +36,8 @@ export const hasEnded = ({ answerLine, lastCommand }, line) => (answerLine ?? la
  *    lastCommand            its last command
  *    answerLine             the first line of its answer, if it has one
  *
- *  Directions add the `key` and the `puller` that it is about, and the `detail` to show, which also holds for later
- *  steps. */
+ *  `firstKey` is the key of its first put or get from the original lesson. Directions add the `key` and the `puller`
+ *  that it is about, and the `detail` to show, which also holds for later steps. */
 export function parseSteps(entries, title) {
   const steps = [];
   let question = "";
@@ -58,10 +58,10 @@ export function parseSteps(entries, title) {
         steps.push({ question, answer: "", firstCommand: line, detail: step?.detail });
       }
       const current = Object.assign(steps.at(-1), { lastCommand: line }, directions);
-      if (origin !== null && current.firstOriginalCommand === undefined) {
-        Object.assign(current, { firstOriginalCommand: line, firstKey: undefined });
+      if (origin !== null) {
+        current.firstOriginalCommand ??= line;
+        current.firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       }
-      current.firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       question = "";
       directions = {};
     }

@@ -6,7 +6,7 @@ import { Caption } from "./caption.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
-import { button, byId, element, shorten, update } from "./elements.js";
+import { bringToTop, button, byId, element, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
@@ -23,7 +23,14 @@ import { isComment, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
-import { forgetScriptChoices, restoreViewState, saveViewState, viewState } from "./view-state.js";
+import {
+  forgetScriptChoices,
+  leaveEdition,
+  restoreViewState,
+  returnToEdition,
+  saveViewState,
+  viewState,
+} from "./view-state.js";
 import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
@@ -31,7 +38,6 @@ const FLASH_MS = 15_000;
 
 let status = {}; // the latest `Update` from the server (see ../entries.py)
 let flash = null; // a temporary notice
-let isCommandSlow = false;
 let isReplaySlow = false; // whether a new cluster is held up by slow links
 let slowTimer;
 let timedLine; // identifies the line that this timer is for
@@ -84,6 +90,7 @@ const caption = new Caption({
 /** Executes the user's commands. At an earlier line of a lesson, the user returns to the step on the screen. */
 function run(commands) {
   flash = null;
+  playback.hold();
   const step = playback.earlierLine !== null && currentView().step;
   return sender.run(commands, step && (() => caption.place.returnTo(step)));
 }
@@ -93,6 +100,7 @@ async function restoreLesson() {
   const { earlierLine } = playback;
   const { step } = currentView();
   const isRestored = await send("restore-lesson", { place: earlierLine === null ? status.count : earlierLine + 1 });
+  if (isRestored) selectKey(null);
   if (isRestored && earlierLine !== null) caption.place.returnTo(step);
   byId("narration").focus({ preventScroll: true }); // the button is gone
 }
@@ -109,13 +117,14 @@ async function advance() {
 function moveInLesson(direction) {
   if (isReplayHidden()) return status.lesson;
   const content = caption.content(currentView());
+  if (content.step) showFailure("");
   content[direction]?.();
   return Boolean(content.step);
 }
 
 function showMessage() {
   playback.setPaused(true);
-  requestAnimationFrame(() => byId("message").scrollIntoView({ block: "nearest" }));
+  bringToTop(byId("message"));
 }
 
 /** Escape returns to the present, unless it is meant for a dialog. */
@@ -153,8 +162,9 @@ function ask(name, words) {
 }
 
 function select(id) {
-  inspector.select(id, currentView());
+  if (id !== null) playback.hold();
   scheduleRender();
+  inspector.select(id, currentView());
 }
 
 function selectKey(key, line = timeline.done - 1) {
@@ -170,12 +180,13 @@ function showFlash(notice) {
 
 // -- drawing --------------------------------------------------------------------------------------------------
 
-/** Returns the key to show: the user's choice, or else the key that a lesson's step names, or else the key of the latest
- *  put, get or meeting of two writes. */
+/** Returns the key to show: the user's choice, or else the key that a lesson's step names or is about to use, or else
+ *  the key of the latest put, get or meeting of two writes. */
 function currentKey(entries, keys, step) {
   const lastUse = entries.findLastIndex(({ key }) => key);
   if (keys.includes(viewState.key?.key) && viewState.key.line >= lastUse) return viewState.key.key;
   if (step?.key && (lastUse < step.firstCommand || entries[lastUse].origin !== null)) return step.key;
+  if (step?.firstKey && lastUse < step.firstCommand) return step.firstKey;
   const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
   const [meeting] = frames.flatMap(({ notes }) => notes.flatMap(({ meetings = [] }) => meetings));
   return meeting ? timeline.write(meeting.incoming).key : entries[lastUse]?.key;
@@ -208,7 +219,7 @@ function currentView() {
     keys,
     key,
     format,
-    isStalled: isCommandSlow || isReplaySlow,
+    isStalled: playback.isCommandSlow || isReplaySlow,
     showsClocks,
     showsSiblings,
     showsTimers: status.gossip || playback.isWaitingForGossip,
@@ -281,12 +292,12 @@ function currentNotice() {
   if (playback.replayed !== null) return replaying;
   const backToNow = { label: "Back to now", action: () => playback.resume() };
   if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
-  const { earlierLine, isPaused, isAtEnd } = playback;
+  const { earlierLine, isPaused, isAtEnd, isCommandSlow } = playback;
+  if (isCommandSlow && isAtEnd) return { text: describeWait(timeline.entries[timeline.done]) };
   const at = earlierLine === null ? "" : ` at line ${earlierLine + 1}`;
   if (isPaused && !isAtEnd) return { text: `Paused${at}. Press Step or Play.`, ...backToNow };
-  if (at) return { text: `Playing again,${at}.`, ...backToNow };
-  if (isReplaySlow && playback.isAtEnd) return replaying;
-  if (isCommandSlow && playback.isAtEnd) return { text: describeWait(timeline.entries[timeline.done]) };
+  if (at) return { text: `Playing${at}.`, ...backToNow };
+  if (isReplaySlow && isAtEnd) return replaying;
   return flash;
 }
 
@@ -314,19 +325,24 @@ function onHello({ report, lessons, with_gossip, commands: scriptCommands }) {
 }
 
 function onUpdate(latest) {
+  const isChanged = Boolean(status.token) && latest.edition !== status.edition;
+  if (isChanged) leaveEdition(status.edition, playback.earlierLine);
   if (latest.token !== status.token) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
     flash = null;
     forgetScriptChoices();
     caption.reset();
   }
+  const isReturn = isChanged && latest.edition in viewState.editions; // by Undo or Redo
+  const destination = isReturn ? returnToEdition(latest.edition) : null;
+  if (isReturn) caption.reset();
   const bookmark = !status.token && restoreViewState(latest);
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
   if (isLesson()) caption.place.follow(timeline.entries, latest.title);
   timeNextLine();
-  playback.follow(latest);
+  playback.follow(latest, destination);
   if (bookmark) restoreControls(bookmark);
 }
 
@@ -343,13 +359,13 @@ function timeNextLine() {
   const line = `${status.generation} ${timeline.done} ${state}`;
   if (line === timedLine) return;
   timedLine = line;
-  isCommandSlow = isReplaySlow = false;
+  playback.isCommandSlow = isReplaySlow = false;
   clearTimeout(slowTimer);
   if (state !== QUEUED && state !== RUNNING) return;
   slowTimer = setTimeout(() => {
     const isReplaying = playback.replayed !== null;
-    isCommandSlow = state === RUNNING && !isReplaying;
-    isReplaySlow = !isCommandSlow && timeline.state.shapes.size > 0;
+    playback.isCommandSlow = state === RUNNING && !isReplaying;
+    isReplaySlow = !playback.isCommandSlow && timeline.state.shapes.size > 0;
     if (isReplaySlow && isReplaying) playback.skip();
     scheduleRender();
   }, SLOW_MS);
@@ -368,6 +384,7 @@ bindResultBar();
 new Gestures(picture, run, select);
 bindControls(playback, dialogs, { ask, run, save, undo, redo, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
+for (const id of ["moves", "playback", "lines"]) byId(id).addEventListener("click", () => showFailure(""));
 addEventListener("keydown", onKey);
 addEventListener("resize", scheduleRender);
 addEventListener("pagehide", saveView);

@@ -2,7 +2,8 @@
 //
 // Gossip timers count down in real time between the frames, and stand still while messages travel.
 
-import { RUNNING, START } from "./timeline.js";
+import { isComment } from "./script.js";
+import { QUEUED, RUNNING, START } from "./timeline.js";
 
 const TRAVEL_MS = 650; // of a message on an ordinary link
 const READING_MS = 450; // after a frame with messages
@@ -19,9 +20,12 @@ export class Playback {
   isPaused = false;
   isLesson = false;
   isBusy = false;
+  isCommandSlow = false; // whether the cluster has been running its current line for a while
   replayed = null; // the number of lines that a new cluster is still replaying
   #generation = 0;
   #edition = 0; // of the script
+  #isRewritten = false; // whether the latest change was Open or Edit, outside a lesson
+  #destination = null; // the earlier line to show once Undo or Redo has replayed the script
   #gossips = false; // whether the switch is on
   #countdown = {}; // the `time` that the timers have reached `since` the time of a state
   #isLoading = false; // whether a long script is running
@@ -44,16 +48,25 @@ export class Playback {
     return this.rewound !== null || this.position < this.#lastRepeated;
   }
 
-  /** The index of the line on the screen if it is an earlier one, or else null. An animation that is only catching up
-   *  with the cluster counts as the present, unless it is paused. */
-  get earlierLine() {
-    const { line } = this.active ?? this.frame;
-    return (this.showsPast || this.isPaused) && this.replayed === null && this.#isEarlier(line) ? line : null;
+  /** Whether the animation is that of a script that the user has opened or edited. */
+  get #playsScript() {
+    return this.#isRewritten && !this.#isLoading;
   }
 
+  /** The index of the line on the screen if it is an earlier one, or else null. An animation that is only catching up
+   *  with the user's commands or a lesson's step counts as the present, unless it is paused. */
+  get earlierLine() {
+    const { line } = this.active ?? this.frame;
+    const isBehind = this.showsPast || this.isPaused || this.#playsScript;
+    return isBehind && this.replayed === null && this.#isEarlier(line) ? line : null;
+  }
+
+  /** Returns whether a later command has run, or is one of a script that a slow command holds up. */
   #isEarlier(line) {
     const { entries, done } = this.timeline;
-    return entries.slice(line + 1, done).some(({ type }) => type !== "skipped");
+    if (entries.slice(line + 1, done).some(({ type }) => type !== "skipped")) return true;
+    const isQueuedCommand = ({ state, plain }) => state === QUEUED && plain && !isComment(plain);
+    return this.#playsScript && this.isCommandSlow && entries.some(isQueuedCommand);
   }
 
   get frame() {
@@ -123,14 +136,16 @@ export class Playback {
   }
 
   /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. A change
-   *  of the script returns to the present, and ends any pause, as does a new cluster. */
-  follow({ generation, edition, replayed, lesson, count, gossip }) {
+   *  of the script ends any pause, as does a new cluster. Both return to the present, or to the line `destination`. */
+  follow({ generation, edition, rewritten, replayed, lesson, count, gossip }, destination) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
+    this.#isRewritten = rewritten && !lesson;
     this.#gossips = gossip;
     if (edition !== this.#edition || generation !== this.#generation) {
       if (this.showsPast || this.isPaused) this.#jump(frames.length - 1);
       this.isPaused = false;
+      this.#destination = destination;
     }
     this.#edition = edition;
     if (!this.#generation) {
@@ -148,6 +163,7 @@ export class Playback {
     this.#isLoading ||= !lesson && this.replayed === null && count - this.frame.line > MAX_BACKLOG;
     if (this.#isLoading && !this.isPaused && this.rewound === null) this.skip();
     this.#isLoading &&= !lesson && done < count;
+    if (this.#destination !== null && done >= replayed) this.rewind(this.#destination);
     this.#play();
   }
 
@@ -155,6 +171,11 @@ export class Playback {
     this.isPaused = isPaused;
     this.#steps = 0;
     this.#play();
+  }
+
+  /** Pauses at an earlier line, so that the controls that the user is about to use keep referring to it. */
+  hold() {
+    if (this.earlierLine !== null && this.rewound === null) this.setPaused(true);
   }
 
   /** Plays one more frame and pauses. From an earlier line, this plays the script again from there. */
@@ -184,6 +205,7 @@ export class Playback {
 
   /** Shows the cluster after an earlier line. */
   rewind(line) {
+    this.#destination = null;
     this.#jump(this.timeline.frames.length - 1);
     if (this.#isEarlier(line)) this.rewound = this.timeline.endOf(line);
     this.render();
@@ -211,8 +233,8 @@ export class Playback {
         continue;
       }
       const frame = this.timeline.frames[this.position + 1];
-      const isComment = this.timeline.entries[frame.line].type === "skipped";
-      if (!this.#visibleLegs(frame).length && (isComment || !frame.isFinal || frame.isGossip)) this.position++;
+      const isSkipped = this.timeline.entries[frame.line].type === "skipped";
+      if (!this.#visibleLegs(frame).length && (isSkipped || !frame.isFinal || frame.isGossip)) this.position++;
       else if (this.#isFrozen) break;
       else await this.#playFrame(frame);
     }

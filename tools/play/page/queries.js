@@ -3,7 +3,7 @@
 //
 // Each is {usage, summary, accepts(words), answer(view, words)}, where `words` are the command's arguments.
 
-import { button, byId, element, shorten, update } from "./elements.js";
+import { bringToTop, button, byId, element, shorten, update } from "./elements.js";
 import { versions } from "./versions.js";
 import { viewState } from "./view-state.js";
 import { why } from "./why.js";
@@ -20,7 +20,7 @@ export class Queries {
     const { usage, accepts } = QUERIES.get(name);
     if (!accepts(words)) return `usage: ${usage}`;
     this.#show({ name, words });
-    requestAnimationFrame(() => byId("query").scrollIntoView({ block: "nearest" }));
+    bringToTop(byId("query"));
     return "";
   }
 

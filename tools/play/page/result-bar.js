@@ -1,8 +1,11 @@
-// On a phone, the script and the panel are below the screen. So the bar with the command field, which is always in view,
-// also has the notices and the output of the user's latest command.
+// The bar with the command field is always in view, so it repeats what may be out of view: the errors of a script that
+// has been opened or edited. On a phone it also has the notices, the latest output, and an exercise's verdict.
 
-import { byId, element, phone, shorten, update } from "./elements.js";
+import { abridged } from "../../report/page/omissions.js";
+import { byId, element, paragraph, phone, shorten, update } from "./elements.js";
 import { outputOf } from "./script.js";
+
+const MAX_ERRORS = 3;
 
 /** Keeps the notices in the bar on a phone, and tells the style sheet how much of the page the bar covers. */
 export function bindResultBar() {
@@ -14,21 +17,46 @@ export function bindResultBar() {
   new ResizeObserver(measure).observe(bar);
 }
 
-function resultOf(entry) {
+function resultOf(entry, prefix = "") {
   const output = outputOf(entry).map(({ text, kind }, index) => [index && ", ", element("b", { class: kind }, text)]);
-  return element("p", {}, `${shorten(entry.text, 24)} → `, output);
+  return element("p", {}, `${prefix}${shorten(entry.text, 24)} → `, output);
 }
 
-/** Shows the output of the line on the screen, and of those that were entered with it: errors first, and then the
+/** Returns the errors up to the line on the screen, if the script has just been opened or edited. */
+function scriptErrors({ timeline, playback, status }) {
+  const finished = status.rewritten ? timeline.entries.slice(0, playback.finished + 1) : [];
+  return [...finished.entries()].filter(([, entry]) => "error" in entry);
+}
+
+/** Returns the output of the line on the screen, and of those that were entered with it: errors first, and then the
  *  latest. The caption has the output of a lesson's own lines. */
-export function renderResult({ timeline, playback, status, command }) {
+function latestResults({ timeline, playback, status, command }) {
   const isEntered = status.inserted !== null && timeline.entries[command]?.origin === null;
   const first = Math.max(0, isEntered ? Math.min(status.inserted, command) : command);
-  const results = timeline.entries
+  return timeline.entries
     .slice(first, playback.finished + 1)
     .filter((entry) => entry.origin === null && outputOf(entry).length)
+    .filter((entry) => !status.rewritten || !("error" in entry)) // scriptErrors has those
     .reverse()
     .sort((a, b) => ("error" in b) - ("error" in a));
-  byId("result").hidden = !results.length;
-  update(byId("result"), results.map(resultOf));
+}
+
+/** Repeats the caption's verdict, from the user's first change of an exercise on. */
+function verdict({ status, playback }) {
+  if (!status.exercise || !status.unsaved || !playback.isAtEnd) return null;
+  return status.exercise.missing === null
+    ? element("p", { class: "solved" }, "✓ Solved")
+    : paragraph("Not solved yet.");
+}
+
+export function renderResult(view) {
+  const errors = abridged(scriptErrors(view), MAX_ERRORS, {
+    show: ([line, entry]) => resultOf(entry, `Line ${line + 1}: `),
+    mark: paragraph,
+    noun: "error",
+  });
+  const latest = latestResults(view).map((entry) => resultOf(entry));
+  const results = phone.matches ? [verdict(view), ...errors, ...latest] : errors;
+  byId("result").hidden = !results.some(Boolean);
+  update(byId("result"), results);
 }

@@ -37,7 +37,8 @@ export class Timeline {
   apply(update) {
     let first = Math.min(update.count, this.done);
     for (const [index, entry] of Object.entries(update.entries)) {
-      this.entries[index] = { ...entry, ids: entry.ids?.map(String), server: entry.server?.toString() };
+      const key = entry.type === "error" ? undefined : entry.key; // a failed command has used none
+      this.entries[index] = { ...entry, key, ids: entry.ids?.map(String), server: entry.server?.toString() };
       first = Math.min(first, Number(index));
     }
     this.entries.length = update.count;

@@ -23,9 +23,22 @@ const scriptChoices = () => ({
 export const viewState = {
   ...scriptChoices(),
   drafts: {}, // a field's name → the text that the user has typed into it, until a command has used that
+  editions: {}, // an edition of the script → the {line, place, key} at which the user left it
 };
 
 export const forgetScriptChoices = () => Object.assign(viewState, scriptChoices());
+
+/** Remembers where the user is in an edition of the script. `line` is the earlier line on the screen, or null. */
+export function leaveEdition(edition, line) {
+  viewState.editions[edition] = structuredClone({ line, place: viewState.place, key: viewState.key });
+}
+
+/** Returns to where the user has left an edition, and returns the `line` that `leaveEdition` got. */
+export function returnToEdition(edition) {
+  const { line, ...choices } = viewState.editions[edition];
+  Object.assign(viewState, choices);
+  return line;
+}
 
 /** Stores the view, with the `bookmark` of playback.js. `status` is the latest update from the server. */
 export function saveViewState({ token }, bookmark) {
