@@ -73,6 +73,8 @@ def test_rewind_branch_and_undo(page: Any) -> None:
     expect(page, "#lines .answer", "colour:green")
     assert texts(page, "#lines code")[-2:] == ["put 10 colour green", "get 10 colour"]
     page.click("#notice button:text('Undo')")
+    expect(page, "#notice", "After line 10.")
+    page.keyboard.press("Escape")
     expect(page, "#stores", "blue")
 
 
