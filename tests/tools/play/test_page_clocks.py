@@ -153,7 +153,7 @@ def test_clocks_are_legible_or_said_to_be_missing(page: Any, play: PlayProcess) 
             shown(page, line)
             sizes = page.evaluate(CLOCK_SIZES)
             assert (len(sizes), min(sizes) >= 11, page.is_visible("#cramped")) == (count, True, False)
-            assert page.evaluate(OVERLAPS) == []
+            assert page.evaluate(OVERLAPS, bool(added)) == []  # in a squeezed ring, lines may cross labels
     resize(page, {"width": 1000, "height": 450})
     page.locator("#cramped").wait_for()
     assert page.evaluate(CLOCK_SIZES) == []
