@@ -1,6 +1,7 @@
 // Helpers that build DOM nodes and short texts. User data only ever becomes text nodes, never markup.
 
 import { withoutEnd } from "../../report/page/omissions.js";
+import { viewState } from "./view-state.js";
 
 export const byId = (id) => document.getElementById(id);
 
@@ -44,6 +45,7 @@ export function update(node, ...children) {
 
 /** Moves a section to the top of the panel, which on a phone is next to the picture, and scrolls to it once it is drawn. */
 export function bringToTop(section) {
+  viewState.sections = [...viewState.sections.filter((id) => id !== section.id), section.id];
   if (section.previousElementSibling) section.parentNode.prepend(section);
   requestAnimationFrame(() => section.scrollIntoView({ block: "nearest" }));
 }

@@ -348,6 +348,7 @@ function onUpdate(latest) {
 
 function restoreControls(bookmark) {
   playback.restore(bookmark);
+  for (const id of viewState.sections) byId("panel").prepend(byId(id));
   byId("speed").value = playback.speed;
   byId("command").value ||= viewState.drafts.command ?? "";
   inspector.fillFields(currentView());

@@ -23,6 +23,7 @@ const scriptChoices = () => ({
 export const viewState = {
   ...scriptChoices(),
   drafts: {}, // a field's name → the text that the user has typed into it, until a command has used that
+  sections: [], // the ids of the panel's sections that the user has opened, the latest last
   editions: {}, // an edition of the script → the {line, place, key} at which the user left it
 };
 
