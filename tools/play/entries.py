@@ -17,7 +17,7 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 Clock = dict[str, int]
 """A counter for each replica."""
 
-Cause = Literal["commands", "gossip", "failure", "disk"]
+DeviationCause = Literal["commands", "gossip", "failure", "disk"]
 """Why a run differs from that of its lesson."""
 
 Ends = TypedDict("Ends", {"from": int, "to": int})
@@ -31,6 +31,8 @@ class Message(Ends, total=False):
     vector: Clock
     """The receiver's version vector, which it sent with its pull."""
     writes: list[int]
+    keys: list[str]
+    """The key of each write."""
     clock: Clock
     """The sender's clock."""
     merged: Clock
@@ -50,13 +52,7 @@ class Seen(TypedDict):
     clock: Clock
 
 
-class Transfer(Ends):
-    """An exchange that carried writes."""
-
-    keys: list[str]
-
-
-class Change(TypedDict, total=False):
+class ClusterChange(TypedDict, total=False):
     """How the cluster has changed. Empty fields are left out, except `whole` if there are `stores`."""
 
     servers: dict[int, list[int] | None]
@@ -79,7 +75,6 @@ class Change(TypedDict, total=False):
     relations: dict[int, dict[int, str]]
     """For a new version, whether others of its key are "before", "after" or "concurrent" (see write_relations.py)."""
     messages: list[Message]
-    transfers: list[Transfer]
     why: list[str]
     """The explanation of a get that returned a value or ERR_KEY. That of an ERR_DEP is in its result."""
     events: list[str]
@@ -90,7 +85,7 @@ class Change(TypedDict, total=False):
     """When those timers were restarted."""
 
 
-class Result(TypedDict, total=False):
+class LineResult(TypedDict, total=False):
     """The outcome of a line. The fields up to `error` are those of the master's JSON mode."""
 
     type: str
@@ -114,7 +109,7 @@ class Result(TypedDict, total=False):
     """The version that a put wrote or a get read."""
 
 
-class Entry(Result):
+class Entry(LineResult):
     """A line of the script, and its result once it is DONE."""
 
     text: str
@@ -124,7 +119,7 @@ class Entry(Result):
     origin: int | None
     """Its index in the lesson, or None if it is not one of a lesson's own lines (see original_lesson.py)."""
     state: int
-    changes: list[Change]
+    changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
     revision: int
     """The revision in which the entry last changed."""
@@ -146,15 +141,17 @@ class ScriptUpdate(TypedDict):
     token: str
     """Identifies one opening of a script, also among different runs of play."""
     edition: int
-    """How often the lines have been changed, which includes Undo and Redo."""
+    """Identifies the lines. Each change gets a new number, and Undo and Redo return to an earlier one."""
     can_undo: bool
     can_redo: bool
     unsaved: bool
+    rewritten: bool
+    """Whether the latest change was Open or Edit."""
     inserted: int | None
     """If the latest change was a command, the index of its first line."""
     branch: int | None
     """If that command has removed the later lines, how many lines it has kept."""
-    deviations: dict[Cause, int]
+    deviations: dict[DeviationCause, int]
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
     gossip: bool
     interval: float
@@ -163,7 +160,7 @@ class ScriptUpdate(TypedDict):
     entries: dict[int, Entry]
 
 
-class Progress(TypedDict):
+class ExerciseProgress(TypedDict):
     """How far an exercise is solved."""
 
     task: str
@@ -181,4 +178,4 @@ class Update(ScriptUpdate):
     """Whether the script opens with the clocks shown."""
     disks: bool
     lesson: bool
-    exercise: Progress | None
+    exercise: ExerciseProgress | None

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from base.system.display import listed, printable
 from checking.outcomes.analysis import Outcomes, outcomes
-from tools.play.attempt import Attempt, State, Step
+from tools.play.attempt import Attempt, ClusterState, Step
 from tools.play.entries import Entry
 from tools.play.lessons import Exercise
 from tools.play.live_cluster import MAX_VALUE_LENGTH
@@ -46,9 +46,9 @@ def _judge(scenarios: Iterable[str | None], if_none: str) -> str | None:
 # -- partitions --------------------------------------------------------------------------------------------
 
 
-def _is_relay(state: State) -> bool:
+def _is_relay(state: ClusterState) -> bool:
     """Return whether servers 1 and 2 can reach each other, but not without server 0."""
-    others = State({server: neighbours - {0} for server, neighbours in state.links.items() if server != 0})
+    others = ClusterState({server: neighbours - {0} for server, neighbours in state.links.items() if server != 0})
     return state.can_reach(1, 2) and others.separates(1, 2)
 
 
@@ -83,7 +83,7 @@ def _stays_without_relay(attempt: Attempt, read: Step) -> str | None:
 def _star_without_hub(attempt: Attempt) -> str | None:
     leaves = {1, 2, 3, 4}
 
-    def is_star(state: State) -> bool:
+    def is_star(state: ClusterState) -> bool:
         return all(state.links.get(leaf) == {0} for leaf in leaves)
 
     if is_star(attempt.now):
@@ -121,7 +121,7 @@ def _lossy_and_broken(attempt: Attempt) -> str | None:
 
 
 def _stays_in_pair(attempt: Attempt) -> str | None:
-    def is_split(state: State) -> bool:
+    def is_split(state: ClusterState) -> bool:
         return [len(partition) for partition in state.partitions] == [2, 2]
 
     puts = [put for put in attempt.puts if is_split(put.state)]
@@ -271,6 +271,10 @@ def _items(put: Step) -> set[str]:
     return {" ".join(item.split()) for item in cart.split("+")} - {""}
 
 
+def _quoted(items: set[str]) -> str:
+    return listed(f"“{item[:MAX_VALUE_LENGTH]}”" for item in sorted(items))
+
+
 def _conflicts(attempt: Attempt) -> Iterator[_Conflict]:
     known = set()
     for step in attempt.steps:
@@ -285,8 +289,9 @@ def _conflicts(attempt: Attempt) -> Iterator[_Conflict]:
 def _merges(attempt: Attempt, put: Step, items: set[str], servers: set[int]) -> str | None:
     """Check that a put has all *items*, and becomes the only version on all *servers*."""
     if lost := items - _items(put):
-        names = listed(f"“{item[:MAX_VALUE_LENGTH]}”" for item in sorted(lost))
-        return f"The cart in line {put.line} has lost {names}. Keep every item, with + between them."
+        new = _items(put) - items
+        difference = f"has {_quoted(new)} instead of {_quoted(lost)}" if new else f"has lost {_quoted(lost)}"
+        return f"The cart in line {put.line} {difference}. Keep every item, with + between them."
     for step in attempt.after(put):
         if all(step.state.siblings(server, put.key) == [put.version] for server in servers):
             return None
