@@ -93,10 +93,10 @@ MUTANTS = [
         ),
     ),
     Mutant(
-        "all readings ask the same stand-in",
-        "tools/grading/judging/shared_checkers.py",
-        "checks[choice[key]]",
-        "checks[0]",
+        "all readings share one checker",
+        "tools/grading/judging/readings.py",
+        "if users[reading.checkpoint] > 1:",
+        "if False:",
         fails(
             "tools/grading/judging/test_readings.py::test_each_reading_remembers_its_own_stores", "assert verdicts =="
         ),

@@ -11,7 +11,7 @@ fewest_faults, steps             which reading of a wrong output explains it bes
 format_faults                    the messages about missing, extra and malformed answers
 excerpts                         which lines of a long script bear on a fault
 blame                            which of several contradicting answers are marked wrong
-shared_checkers                  lets the many ways to divide a run share their work
+checkpoint                       runs the guarantee checker through a script
 guarantees, spread, write_order  the guarantee checker
 marking                          turns either check into a mark with feedback
 

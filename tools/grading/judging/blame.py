@@ -12,9 +12,9 @@ from collections.abc import Collection, Container, Iterator, Mapping
 from base.formats.omissions import abridged
 from base.system.display import listed
 from tools.grading.judging.case import Case
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import ERR_KEY, Access, GuaranteeChecker, Kind, RunViolation, disagreement
-from tools.grading.judging.shared_checkers import Answer, Checkpoint
 from tools.grading.judging.spread import Agreement
 
 Violations = dict[tuple[int, bytes], RunViolation]

@@ -20,7 +20,7 @@ from itertools import accumulate, pairwise
 from typing import NamedTuple
 
 from tools.grading.judging.case import ERRORS, Case, Line
-from tools.grading.judging.shared_checkers import Answer, Checkpoint
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 
 Ends = dict[int, list[int]]
 """The positions at which each question's answer can end, in ascending order. Its keys are script lines, in order."""

@@ -23,10 +23,10 @@ from typing import NamedTuple
 from base.formats.omissions import more
 from tools.grading.judging.blame import assign_blame, check_answers
 from tools.grading.judging.case import Case, Question
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.format_faults import FormatFaults, Spans
 from tools.grading.judging.guarantees import TIE, GuaranteeChecker, Kind, RunViolation
-from tools.grading.judging.shared_checkers import Answer, Checkpoint
 from tools.grading.judging.steps import FAULT, Level, Step, Steps, cost_of
 
 _MAX_READINGS = 8

@@ -20,18 +20,20 @@ are unknown, and violate nothing.
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
 from tools.grading.judging.blame import check_answers
 from tools.grading.judging.case import Case
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.divisions import Divisions, Ends
 from tools.grading.judging.fewest_faults import Explanation, explain_output
 from tools.grading.judging.format_faults import FormatFaults
 from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
-from tools.grading.judging.shared_checkers import Answer, AnswerCheck, Checkpoint, Reading, answer_checks
 
 _MAX_READINGS = 8
 """Per position in the output."""
@@ -51,6 +53,17 @@ class OutputVerdict(NamedTuple):
     """Whether every answer is there and correct, even if there are other lines too."""
 
 
+class Reading(NamedTuple):
+    """A division of the output up to a position, with a checker that learns its answers."""
+
+    position: int
+    answers: dict[int, Answer]
+    """By script line."""
+    checkpoint: Checkpoint
+    """Readings that differ only in their last answer share it."""
+    unanswered: int = 0
+
+
 class _Option(NamedTuple):
     """One valid way to extend a reading by the next answer."""
 
@@ -59,11 +72,6 @@ class _Option(NamedTuple):
     is_known: bool
     """False if the answer was cut off, or has a bare value that could belong to several keys."""
     unanswered: int
-
-
-def is_valid(case: Case, output: ParsedOutput) -> bool:
-    """Check whether an output keeps the guarantees. This is faster than explaining why it doesn't."""
-    return not output.noise and bool(_OutputReader(case, output).valid_reading())
 
 
 def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
@@ -122,8 +130,12 @@ class _OutputReader:
 
     def _extend(self, readings: list[Reading], line: int, ends: list[int]) -> list[Reading]:
         """Extend readings by one answer, in each valid way."""
-        checks = answer_checks(self._case, readings, line)
-        options = [option for check in checks for option in [*self._options(check, line, ends)][::-1]]
+        users = Counter(reading.checkpoint for reading in readings)
+        options: list[_Option] = []
+        for reading in readings:
+            if users[reading.checkpoint] > 1:
+                reading = reading._replace(checkpoint=reading.checkpoint.copy())
+            options += reversed([*self._options(reading, line, ends)])
         by_end: dict[int, list[_Option]] = {}
         for option in options:
             by_end.setdefault(option.end, []).append(option)
@@ -141,9 +153,10 @@ class _OutputReader:
                 extended.append(Reading(end, answers, option.reading.checkpoint, option.unanswered))
         return extended
 
-    def _options(self, check: AnswerCheck, line: int, ends: list[int]) -> Iterator[_Option]:
+    def _options(self, reading: Reading, line: int, ends: list[int]) -> Iterator[_Option]:
         """Check each answer that can continue a reading, shortest first. Only the added keys are checked again."""
-        reading, keys, is_wrong = check
+        checker = reading.checkpoint.advance(self._case, reading.answers, line)
+        keys, is_wrong = checker.keys, partial(checker.is_wrong, line, self._case.commands[line])
         is_store = self._case.commands[line].name == "printStore"
         ends = self.divisions.ends_after(line, reading.position, ends)
         answer = dict.fromkeys(keys if is_store else (), ERR_KEY) | self.divisions.answer(

@@ -23,8 +23,8 @@ from itertools import accumulate
 from typing import NamedTuple
 
 from tools.grading.judging.case import Case
+from tools.grading.judging.checkpoint import Checkpoint
 from tools.grading.judging.divisions import Divisions
-from tools.grading.judging.shared_checkers import Checkpoint
 
 FAULT = 1 << 20
 """The cost of one wrong, missing or extra line."""
