@@ -413,6 +413,16 @@ class KeepsVersionOfEqualValue(Plain):
         super().merge({key: new for key, new in updates.items() if new[2] != store.get(key, MISSING)[2]}, store)
 
 
+class ListsServerTwice(Plain):
+    """After a restart, createConnection adds a server that the client still has. breakConnection removes only one."""
+
+    def createConnection(self, first: int, second: int) -> None:
+        client, server = self.client_first(first, second)
+        if server in self.connections.get(client, ()):
+            self.connections[client].append(server)
+        super().createConnection(first, second)
+
+
 BUGS = {
     NoMultiHop: "Eventual Consistency",
     NoReadYourWrites: "Read Your Writes",
