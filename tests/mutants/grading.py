@@ -65,8 +65,8 @@ MUTANTS = [
     Mutant(
         "a zero with wrong answers is excused",
         "tools/grading/judging/marking.py",
-        "if case.questions and verdict.answers_correct",
-        "if case.questions",
+        "if has_answers and verdict.answers_correct",
+        "if has_answers",
         fails(
             "tools/grading/results/test_attention.py::test_zero_for_correct_answers[no exit-settings0]",
             "assert assess(wrong, **settings)[1] == []",
@@ -95,7 +95,7 @@ MUTANTS = [
     Mutant(
         "all readings share one checker",
         "tools/grading/judging/readings.py",
-        "if users[reading.checkpoint] > 1:",
+        "if reading.checkpoint in taken:",
         "if False:",
         fails(
             "tools/grading/judging/test_readings.py::test_each_reading_remembers_its_own_stores", "assert verdicts =="
@@ -114,11 +114,11 @@ MUTANTS = [
     Mutant(
         "one of two equally good readings is stated as a fact",
         "tools/grading/judging/fewest_faults.py",
-        "reading = _absorb(first, others)",
-        "reading = first",
+        "if len({step.source for step in section}) == len(section):",
+        "if True:",
         fails(
             "tools/grading/judging/test_readings.py::test_equally_good_readings_are_a_tie[guarantees]",
-            "assert sentence.startswith(TIE)",
+            "ValueError: too many values to unpack",
         ),
     ),
 ]

@@ -7,10 +7,10 @@ expected, allowed, matching      with `check = "outputs"`: compute the correct o
 diagnosis                        with `check = "outputs"`: ties, extra lines and the bugs behind wrong answers
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
 divisions                        where the answers in an output can end, and where a person would see them end
-fewest_faults, steps             which reading of a wrong output explains it best
+fewest_faults, steps             align a wrong output with the script, and report its faults
 format_faults                    the messages about missing, extra and malformed answers
 excerpts                         which lines of a long script bear on a fault
-blame                            which of several contradicting answers are marked wrong
+witness                          the first violation of a guarantee, and the answers that prove it
 checkpoint                       runs the guarantee checker through a script
 guarantees, spread, write_order  the guarantee checker
 marking                          turns either check into a mark with feedback

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from copy import copy
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import GuaranteeChecker
@@ -19,12 +18,6 @@ class Checkpoint:
         settings = case.settings
         self.checker = GuaranteeChecker(settings.durable, settings.client_cache, settings.allow_err_key)
         self.next_line = 1
-
-    def copy(self) -> Checkpoint:
-        """Return a checkpoint that advances independently."""
-        twin = copy(self)
-        twin.checker = self.checker.copy()
-        return twin
 
     def advance(self, case: Case, answers: Mapping[int, Answer], stop: int) -> GuaranteeChecker:
         """Apply the commands before line *stop*, with their answers if those are known. Return the checker."""

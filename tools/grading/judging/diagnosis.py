@@ -8,36 +8,29 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import replace
 
-from tools.grading.judging.blame import assign_blame, check_answers
 from tools.grading.judging.case import Case
-from tools.grading.judging.fewest_faults import tie_of
-from tools.grading.judging.format_faults import FormatFaults
+from tools.grading.judging.format_faults import FormatFaults, tie_of
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import Matched, Span, restore_keys
 from tools.grading.judging.output import ParsedOutput, with_keys
+from tools.grading.judging.witness import all_reads, find_witness
 
-_MAX_BUGS = 3
 _MAX_SCRIPT_LINES = 2_000
 _MAX_ANSWERS = 5_000
 
 
-def find_bugs(case: Case, matched: Matched, wrong: Container[int], unsure: Container[int]) -> list[RunViolation]:
-    """Name the leaks and the divergence behind the *wrong* answers. Nothing is concluded from the *unsure* ones."""
+def find_bug(case: Case, matched: Matched, wrong: set[int], unsure: Container[int]) -> RunViolation | None:
+    """Return the first violation if it is a leak or a divergence behind a *wrong* answer. Ignore *unsure* answers."""
     if len(case.script) > _MAX_SCRIPT_LINES or sum(end - start for start, end in matched.spans) > _MAX_ANSWERS:
-        return []
+        return None
     case = replace(case, settings=replace(case.settings, client_cache=False))
     answers = {
         question.line: {key: line[len(key) + 1 :] for key, line in with_keys(lines, case.keys)[0]}
         for question, lines in zip(case.questions, matched.answers, strict=True)
         if lines is not None and question.line not in unsure
     }
-    bugs = {
-        bug.message: bug
-        for bug in assign_blame(case, answers, check_answers(case, answers))
-        if (bug.kind is Kind.ISOLATION and bug.line in wrong)
-        or (bug.kind is Kind.CONVERGENCE and bug.contradicts and (bug.line in wrong or bug.contradicts in wrong))
-    }
-    return [*bugs.values()][:_MAX_BUGS]
+    bug = find_witness(case, all_reads(case, answers))
+    return bug if bug and (bug.kind is Kind.ISOLATION or bug.contradicts) and wrong & {*bug.lines} else None
 
 
 def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noise: Sequence[bytes]) -> Iterator[str]:
@@ -48,7 +41,7 @@ def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noi
         used = {position for span in matched.spans for position in range(*span)}
         position = next(position for position in range(len(output.answers)) if position not in used)
         repeats = [describe.repeated(line, position) for line in _answers_with_line(case, output, matched, position)]
-        fault = tie_of(repeats) if len(repeats) > 1 else (repeats or [describe.extra(spans, position, 1)])[0]
+        fault = tie_of(repeats) if repeats else describe.extra(spans, position, 1)
         yield fault.message + _in_all(len(matched.extra), "extra answers")
     if noise:
         yield describe.noise(spans, output.raw.index(noise[0])).message + _in_all(len(noise), "such lines")

@@ -71,6 +71,10 @@ class Divisions:
         """Check whether the program was stopped at this position."""
         return position == self._cut
 
+    def is_repetition(self, start: int, end: int) -> bool:
+        """Check whether all lines in a span repeat the line before it."""
+        return start > 0 and all(self.pairs[position] == self.pairs[start - 1] for position in range(start, end))
+
     def ends_after(self, line: int, start: int, ends: list[int]) -> list[int]:
         """Return those of the *ends* at which a well-formed answer that begins at *start* can end."""
         first, last = self._reach(line, start, self._limits)

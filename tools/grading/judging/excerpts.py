@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
@@ -10,12 +10,6 @@ from tools.grading.judging.network import ScriptNetwork
 
 MAX_SHORT_SCRIPT = 60
 """A script with at most this many lines is shown whole."""
-
-_CONTEXT = 3
-"""How many commands are shown before a crash or a hang, since any of them may have caused it."""
-
-_ACROSS_SERVERS = Kind.ISOLATION, Kind.CONVERGENCE, Kind.UNEXPECTED
-"""The faults that depend on the links between servers."""
 
 
 def is_long(case: Case) -> bool:
@@ -26,26 +20,30 @@ def is_long(case: Case) -> bool:
 def relevant_lines(case: Case, violation: RunViolation) -> list[int]:
     """Return the script lines to show for a violation. For a long script, these are:
 
-    - the lines at fault, and those that its message cites;
+    - the lines at fault, and those that its argument needs;
     - the commands that connected the clients of those lines to their servers, and moved them in between;
-    - if it is about replication, the commands that had cut or joined servers at the time.
+    - the commands that had cut or joined servers at each of those lines that is a stabilize, or during a leak.
     """
     if not is_long(case):
         return [*case.numbers]
     cited = {*violation.at_fault, *violation.evidence} & case.commands.keys()
-    if not cited or violation.kind is Kind.FORMAT:
+    if not cited or violation.kind in (Kind.FORMAT, Kind.CRASH, Kind.HANG):
         return sorted(cited)
-    if violation.kind in (Kind.CRASH, Kind.HANG):
-        return [line for line in case.commands if line <= max(cited)][-1 - _CONTEXT :]
     lines = {*cited, *_client_connections(case, cited)}
-    if violation.kind in _ACROSS_SERVERS:
-        stabilizes = [line for line in cited if case.commands[line].name == "stabilize"]
-        puts = [line for line in cited if case.commands[line].name == "put"]
-        if violation.kind is Kind.CONVERGENCE and stabilizes:
-            lines.update(_server_links(case, max(stabilizes), max(stabilizes)))
-        elif puts and violation.kind is not Kind.CONVERGENCE:
-            lines.update(_server_links(case, max(puts), max(cited)))
+    for line in cited:
+        if case.commands[line].name == "stabilize":
+            lines.update(_server_links(case, line, line))
+    puts = [line for line in cited if case.commands[line].name == "put"]
+    if puts and violation.kind in (Kind.ISOLATION, Kind.UNEXPECTED):
+        lines.update(_server_links(case, max(puts), max(cited)))
     return sorted(lines)
+
+
+def since_last_answer(case: Case, answers: Mapping[int, object], unanswered: int) -> tuple[int, ...]:
+    """Return the commands from the last printed answer to the *unanswered* line, or to the end if that is 0."""
+    last = unanswered or max(case.commands, default=0)
+    first = max((line for line, answer in answers.items() if answer and line <= last), default=0)
+    return tuple(line for line in case.commands if first <= line <= last)
 
 
 def _client_connections(case: Case, cited: Collection[int]) -> Iterator[int]:

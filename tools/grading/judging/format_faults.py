@@ -7,9 +7,10 @@ from bisect import bisect_left
 from collections.abc import Mapping
 from functools import cached_property
 
+from base.formats.omissions import more
 from base.system.display import capital, printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
+from tools.grading.judging.guarantees import TIE, UNKNOWN_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 
@@ -18,6 +19,9 @@ Spans = Mapping[int, tuple[int, int]]
 
 _MAX_EXAMINED_LINES = 200
 """How many lines that aren't answers are compared with the script."""
+
+_MAX_LISTED = 8
+"""Possibilities in the message of a tie."""
 
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
@@ -34,7 +38,27 @@ def name_line(case: Case, line: int) -> str:
     return f"line {line} ({printable(case.commands[line].line)})"
 
 
-def locate(case: Case, spans: Spans, position: int) -> tuple[int, str]:
+def tie_of(faults: list[RunViolation]) -> RunViolation:
+    """Report equally good explanations as one violation. A single one is returned as it is."""
+    if len(faults) == 1:
+        return faults[0]
+    faults = sorted(faults, key=lambda fault: (fault.at_fault, fault.message))
+    messages = [*dict.fromkeys(f"{one.kind.value}: {one.message}" if one.line else one.message for one in faults)]
+    listed = [f"({number}) {message}" for number, message in enumerate(messages[:_MAX_LISTED], 1)]
+    if len(messages) > _MAX_LISTED:
+        listed.append(f"… and {more(len(messages) - _MAX_LISTED, 'possible fault')}.")
+    return RunViolation(
+        Kind.FORMAT if all(fault.kind is Kind.FORMAT for fault in faults) else Kind.UNCLEAR,
+        0,
+        " ".join([f"{TIE} which of these happened:", *listed]),
+        unanswered=min(fault.unanswered for fault in faults),
+        output_line=min((fault.output_line for fault in faults if fault.output_line), default=0),
+        lines=tuple(sorted({line for fault in faults for line in fault.at_fault})),
+        evidence=tuple(sorted({line for fault in faults for line in fault.evidence})),
+    )
+
+
+def _locate(case: Case, spans: Spans, position: int) -> tuple[int, str]:
     """Return the answer next to an extra line that comes before this position, and words that say where the line is."""
     answered = [(line, start, end) for line, (start, end) in spans.items() if end > start]
     for line, start, end in reversed(answered):
@@ -76,6 +100,15 @@ class FormatFaults:
             fault = _fault(line, f"{problem} of the form key:value; the next output is '{next_line}'.", index)
         return fault._replace(unanswered=line)
 
+    def several_missing(self, first: list[RunViolation], count: int, is_exact: bool) -> RunViolation:
+        """Say how many gets have no answer. *first* has the possibilities for the first of them."""
+        total = f"{'' if is_exact else 'at least '}{count:,} gets have no answer"
+        if len(first) == 1:
+            return first[0]._replace(message=f"{first[0].message} In all, {total}.")
+        line = min(fault.unanswered for fault in first if fault.unanswered)
+        message = f"{total}. {TIE} which, but those before {name_line(self._case, line)} have one."
+        return _fault(line, message)._replace(unanswered=line)
+
     def incomplete(self, line: int) -> RunViolation:
         """Describe a store at which the output ends."""
         problem = f"{name_line(self._case, line)} has no complete answer; the output ends there."
@@ -89,7 +122,7 @@ class FormatFaults:
 
     def extra(self, spans: Spans, position: int, count: int) -> RunViolation:
         """Describe lines in a row that answer no question."""
-        line, where = locate(self._case, spans, position)
+        line, where = _locate(self._case, spans, position)
         subject = f"{count:,} extra answers, such as" if count > 1 else "an extra answer:"
         return self._at(line, position, f"{where}it printed {subject} '{self._quote(position)}'.")
 
@@ -108,8 +141,8 @@ class FormatFaults:
     def unknown_value(self, line: int, position: int, value: bytes) -> RunViolation:
         """Describe an answer whose value is not in the script."""
         reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
-        values = (command.value for command in self._case.commands.values())
-        if longer := [full for full in values if len(value) > _SHOWN_LENGTH and full.startswith(value)]:
+        commands = self._case.commands.values() if len(value) > _SHOWN_LENGTH else ()
+        if longer := [command.value for command in commands if command.value.startswith(value)]:
             reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
         ending = f"; {UNKNOWN_DATA_HINT}" if value.isalnum() and not (longer or _NO_VALUE.fullmatch(value)) else "."
         return self._in_answer(line, position, f", but {reason}{ending}")
@@ -117,7 +150,7 @@ class FormatFaults:
     def noise(self, spans: Spans, index: int) -> RunViolation:
         """Describe a line that is not an answer, given its index in `raw`."""
         text = self._output.raw[index]
-        line, where = locate(self._case, spans, bisect_left(self._output.positions, index))
+        line, where = _locate(self._case, spans, bisect_left(self._output.positions, index))
         problem = f"{where}it printed a line that is not an answer: '{printable(text)}'."
         entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", text)
         if entry and entry[1].lower() not in map(bytes.lower, self._case.keys):

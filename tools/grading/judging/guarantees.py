@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
-from copy import copy
 from enum import Enum
 from typing import NamedTuple, assert_never
 
@@ -66,18 +65,27 @@ class RunViolation(NamedTuple):
 
     kind: Kind
     line: int
-    """The line with the wrong answer, or 0 if the run as a whole is at fault."""
+    """The line whose answer completes the violation, or 0 if the run as a whole is at fault."""
     message: str
     contradicts: int = 0
-    """The line that the answer contradicts: another server's answer, or what ordered two writes the other way."""
+    """If servers disagree after a stabilize, the line with the other answer."""
     unanswered: int = 0
     """If the run as a whole is at fault, the first line without an answer."""
     output_line: int = 0
     """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
     lines: tuple[int, ...] = ()
-    """If `line` is 0, the script lines that the message is about."""
+    """The script lines of the answers that can't all be right, or else those that the message is about."""
     evidence: tuple[int, ...] = ()
-    """The other script lines that the message cites, and the puts of the value that was read."""
+    """The other script lines that the argument needs."""
+    is_conditional: bool = False
+    """Whether this guarantee is violated only if the earlier answers among the `lines` are right."""
+
+    @property
+    def headline(self) -> str:
+        """The title of a report."""
+        if self.is_conditional:
+            return f"{self.kind.value} is violated if an earlier answer is right"
+        return self.kind.headline
 
     @property
     def at_fault(self) -> tuple[int, ...]:
@@ -128,17 +136,6 @@ class GuaranteeChecker:
         self._agreed: dict[tuple[Agreement, bytes], Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
 
-    def copy(self) -> GuaranteeChecker:
-        """Return a checker that knows the same, and learns independently."""
-        twin = copy(self)
-        twin._spread, twin._order = self._spread.copy(), self._order.copy()
-        twin._puts, twin._predecessors = self._puts.copy(), self._predecessors.copy()
-        twin._writes_to, twin._writes_of = self._writes_to.copy(), self._writes_of.copy()
-        twin._values, twin._stabilize_lines = self._values.copy(), self._stabilize_lines.copy()
-        twin._sessions, twin._cached = self._sessions.copy(), self._cached.copy()
-        twin._dependencies, twin._agreed = self._dependencies.copy(), self._agreed.copy()
-        return twin
-
     @property
     def keys(self) -> Collection[bytes]:
         """The keys so far. A store that leaves one out is checked as if its value were ERR_KEY."""
@@ -155,10 +152,6 @@ class GuaranteeChecker:
         """Return the violations in the answer to a get or printStore, by key."""
         reads = self._reads(line, command, answer)
         return {read.key: violation for read in reads if (violation := self.check_read(read))}
-
-    def agreement_on(self, read: Access) -> Agreement | None:
-        """Return the servers that had to show the same value as in this read, if any."""
-        return None if read.value == ERR_DEP or self._may_be_cached(read) else self._agreement(read)
 
     def is_wrong(self, line: int, command: Command, key: bytes, value: bytes) -> bool:
         """Check one line of an answer. The result doesn't depend on the other lines."""
@@ -261,6 +254,7 @@ class GuaranteeChecker:
     # -- the rules -----------------------------------------------------------------------------------------
 
     def check_read(self, read: Access) -> RunViolation | None:
+        """Return the violation in one key of an answer, if there is one."""
         writes = self._writes_of.get((read.key, read.value))
         if read.value in ERRORS:
             if writes:  # the script put this very text, so it may be a value
@@ -275,9 +269,10 @@ class GuaranteeChecker:
             return None
         # If some put of this value was within reach, nothing needs to have leaked.
         violation = min(violations, key=lambda violation: violation.kind is Kind.ISOLATION)
-        if violation.kind is Kind.ISOLATION:
-            return violation
-        return violation._replace(evidence=(*violation.evidence, *(self._puts[write].line for write in writes)))
+        return violation._replace(
+            evidence=tuple(sorted({line for one in violations for line in one.evidence})),
+            is_conditional=any(one.is_conditional for one in violations),
+        )
 
     def _check_refusal(self, read: Access) -> RunViolation | None:
         if self._may_refuse(read):
@@ -327,7 +322,8 @@ class GuaranteeChecker:
         agreement = self._agreement(read)
         if agreement is None or (first := self._agreed.get((agreement, read.key), read)).value == read.value:
             return None
-        return disagreement(agreement, read, first)
+        sentence = f"after the stabilize in line {agreement.line}, {first}, but {read}"
+        return _violation(Kind.CONVERGENCE, read, sentence, agreement.line)._replace(contradicts=first.line)
 
     def _check_stored(self, read: Access, write: int | None, newer: int) -> RunViolation | None:
         servers = self._servers(read)
@@ -352,31 +348,21 @@ class GuaranteeChecker:
     def _out_of_order(
         self, kind: Kind, read: Access, sentence: str, older: int | None, newer: int, *cited: int
     ) -> RunViolation:
-        """Report a read of a superseded write. Say why it is superseded, unless the same client wrote both."""
+        """Report a read of a superseded write. Only earlier answers can order the writes of different clients."""
         if older is None or self._puts[older].node == self._puts[newer].node:
             return _violation(kind, read, sentence, *cited)
         winner, loser = (printable(self._puts[write].value) for write in (newer, older))
         chain = self._order.chain(older, newer)
-        if chain == [(self._puts[newer].line, newer)]:
-            seen = self._predecessors[newer]
-            sentence += f"; {seen} before writing {winner}"
-            return _violation(kind, read, sentence, *cited, seen.line, self._puts[newer].line)
         steps = {line for line, _ in chain}
         steps |= {self._predecessors[write].line for line, write in chain if line == self._puts[write].line}
-        lines = [*map(str, sorted(steps))]
-        reason = (
-            f"lines {listed(abridged(lines, _MAX_CITED, mark='{}'))} imply" if lines[1:] else f"line {lines[0]} implies"
-        )
-        violation = _violation(kind, read, f"{sentence}; {reason} that {winner} supersedes {loser}", *cited, *steps)
-        last, write = max(chain)
-        return violation._replace(contradicts=0 if last == self._puts[write].line else last)
-
-
-def disagreement(agreement: Agreement, read: Access, other: Access) -> RunViolation:
-    """Blame a read for differing from another, although their servers had to agree."""
-    first, second = sorted((read, other))
-    message = f"After the stabilize in line {agreement.line}, {first}, but {second}."
-    return RunViolation(Kind.CONVERGENCE, read.line, message, other.line, evidence=(agreement.line, other.line))
+        if chain == [(self._puts[newer].line, newer)]:
+            reason = f"{self._predecessors[newer]} before writing {winner}"
+        elif len(steps) == 1:
+            reason = f"line {min(steps)} implies that {winner} supersedes {loser}"
+        else:
+            lines = listed(abridged([*map(str, sorted(steps))], _MAX_CITED, mark="{}"))
+            reason = f"lines {lines} imply that {winner} supersedes {loser}"
+        return _violation(kind, read, f"{sentence}; {reason}", *cited, *steps)._replace(is_conditional=True)
 
 
 def _violation(kind: Kind, read: Access, sentence: str, *cited: int) -> RunViolation:

@@ -12,9 +12,9 @@ from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
-from tools.grading.judging.diagnosis import describe_extra_lines, find_bugs, repeating_neighbours, rivals_of
+from tools.grading.judging.diagnosis import describe_extra_lines, find_bug, repeating_neighbours, rivals_of
 from tools.grading.judging.divisions import Divisions
-from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
+from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines, since_last_answer
 from tools.grading.judging.guarantees import TIE, Kind, RunViolation
 from tools.grading.judging.matching import (
     Matched,
@@ -28,6 +28,7 @@ from tools.grading.judging.matching import (
 from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
 from tools.grading.judging.verdict import check_run, describe_last_answer
+from tools.grading.judging.witness import describe_conflict
 from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
@@ -53,7 +54,7 @@ _Answers = tuple[tuple[int, str], ...]
 
 
 class Difference(NamedTuple):
-    """A question with a wrong or missing answer."""
+    """A question whose answer is wrong or missing, or is one of several that can't all be right."""
 
     line: int
     text: str
@@ -108,7 +109,7 @@ class Mark(NamedTuple):
     answers: _Answers = ()
     """If some answers are wrong: the first answers, right or wrong, shortened and with their script lines."""
     excerpt: _Answers = ()
-    """If the script is long: its lines that bear on the first fault, each with its shortened answer or ""."""
+    """If the script is long: its lines that bear on the faults that are shown, each with its shortened answer or ""."""
 
     @property
     def share(self) -> float:
@@ -156,32 +157,25 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     violations = verdict.violations
     if not violations:
         return Mark(True, 1, 1, notes=tuple(verdict.notes))
-    reasons: dict[int, list[str]] = {}
-    for violation in violations:
-        reasons.setdefault(violation.line, []).append(violation.message)
-    notes = reasons.pop(0, [])
+    notes = [violation.message for violation in violations]
+    differences: tuple[Difference, ...] = ()
+    if witness := next((violation for violation in violations if violation.line), None):
+        lines = witness.at_fault
+        why = describe_conflict(lines) if len(lines) > 1 else witness.message
+        differences = tuple(
+            Difference(line, to_text(case.commands[line].line), (), _format_answer(verdict.answers.get(line)), (why,))
+            for line in lines
+        )
+        if notes[-1] == why:  # Differences are shown after the notes, so this keeps the order.
+            notes.pop()
     if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
         notes += notes_of_stderr(run)
-    differences = tuple(
-        Difference(
-            line,
-            to_text(case.commands[line].line),
-            (),
-            _format_answer(verdict.answers[line]),
-            tuple(why[:_MAX_SENTENCES]),
-            more_why=len(why[_MAX_SENTENCES:]),
-        )
-        for line, why in sorted(reasons.items())
-    )
     result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _start_of_output(run.stdout))
-    first = violations[0]
-    cited = [line for other in violations if first.line and other.line == first.line for line in other.evidence]
-    result = result._replace(
-        excerpt=_excerpt(case, first._replace(evidence=(*first.evidence, *cited)), verdict.answers)
-    )
+    result = result._replace(excerpt=_excerpt(case, violations, verdict.answers))
     if differences:
         result = result._replace(answers=_first_answers(verdict.answers.items()))
-    return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
+    has_answers = case.questions and run.stdout.strip()
+    return result._replace(sole_fault=" ".join(notes)) if has_answers and verdict.answers_correct else result
 
 
 def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
@@ -203,17 +197,22 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
-    bugs = find_bugs(case, matched, {one.line for one in differences}, unsure) if differences else []
-    notes += [bug.message for bug in bugs]
+    bug = find_bug(case, matched, {one.line for one in differences}, unsure) if differences else None
+    if bug:
+        notes.append(bug.message)
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
+    answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
+    faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
+    if crashed:
+        last = max((line for line, answer in answers.items() if answer), default=0)
+        unanswered = next((line for line, answer in answers.items() if line > last and answer is None), 0)
+        faults.append(RunViolation(Kind.CRASH, 0, "", evidence=since_last_answer(case, answers, unanswered)))
+    result = result._replace(excerpt=_excerpt(case, faults, answers))
     if differences:
-        answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
-        first = next((bug for bug in bugs if bug.line == differences[0].line), None)
-        first = first or _as_violation(case, scored, differences[0])
-        return result._replace(answers=_first_answers(answers.items()), excerpt=_excerpt(case, first, answers))
+        return result._replace(answers=_first_answers(answers.items()))
     if case.questions and case.settings.credit == "script" and not matched.extra:
         return result._replace(sole_fault=" ".join(notes))
     return result
@@ -361,9 +360,9 @@ def _start_of(line: bytes) -> str:
     return text if len(line) <= _MAX_UNMATCHED_BYTES else f"{text}… ({len(line):,} bytes)"
 
 
-def _excerpt(case: Case, fault: RunViolation, answers: Mapping[int, Sequence[bytes] | None]) -> _Answers:
-    """Pair the lines of a long script that bear on a fault with their answers."""
-    lines = relevant_lines(case, fault) if is_long(case) else []
+def _excerpt(case: Case, faults: list[RunViolation], answers: Mapping[int, Sequence[bytes] | None]) -> _Answers:
+    """Pair the lines of a long script that bear on some faults with their answers."""
+    lines = sorted({line for fault in faults for line in relevant_lines(case, fault)}) if is_long(case) else []
     return tuple((line, _format_answer(got)[:_MAX_KEPT_LENGTH] if (got := answers.get(line)) else "") for line in lines)
 
 

@@ -17,13 +17,6 @@ class ScriptNetwork:
         self.clients: set[int] = set()
         self.links: defaultdict[int, set[int]] = defaultdict(set)  # clients keep their links to killed servers
 
-    def copy(self) -> ScriptNetwork:
-        """Return an independent copy."""
-        twin = ScriptNetwork()
-        twin.running, twin.clients = self.running.copy(), self.clients.copy()
-        twin.links.update((node, others.copy()) for node, others in self.links.items())
-        return twin
-
     def apply(self, command: Command) -> None:
         """Apply a valid command."""
         ids = command.ids

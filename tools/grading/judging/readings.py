@@ -20,25 +20,22 @@ are unknown, and violate nothing.
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterator
 from functools import partial
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
-from tools.grading.judging.blame import check_answers
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.divisions import Divisions, Ends
-from tools.grading.judging.fewest_faults import Explanation, explain_output
+from tools.grading.judging.fewest_faults import Explainer, Explanation
 from tools.grading.judging.format_faults import FormatFaults
-from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
+from tools.grading.judging.guarantees import ERR_KEY, RunViolation
 from tools.grading.judging.output import ParsedOutput
+from tools.grading.judging.witness import all_reads, first_violation
 
 _MAX_READINGS = 8
 """Per position in the output."""
-
-_NO_READING = RunViolation(Kind.UNCLEAR, 0, "However the output is divided into answers, one of them is wrong.")
 
 
 class OutputVerdict(NamedTuple):
@@ -81,10 +78,8 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
         bounds = pairwise(accumulate(map(len, reading.answers.values()), initial=0))
         found = Explanation([], reading.answers, dict(zip(reading.answers, bounds, strict=True)), reading.unanswered)
     else:
-        found = explain_output(case, reader.divisions, describe)
+        found = Explainer(case, output, reader.divisions, describe).explain()
     violations = _with_noise(output, found, describe) if output.noise else found.violations
-    if not (violations or reading or output.cut_off):
-        violations = [_NO_READING]
     answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in found.answers.items()}
     return OutputVerdict(violations, answers, found.unanswered, bool(reading) and not found.unanswered)
 
@@ -116,7 +111,8 @@ class _OutputReader:
         ends, faults = divisions.least_faulty(most_complete=bool(reading))
         if ends == divisions.natural_ends:
             return reading
-        if not reading and (faults or check_answers(self._case, divisions.undisputed_answers(ends))):
+        undisputed = all_reads(self._case, divisions.undisputed_answers(ends))
+        if not reading and (faults or first_violation(self._case, undisputed)):
             return None
         return max(filter(None, (reading, self._follow(ends))), key=_progress, default=None)
 
@@ -130,11 +126,12 @@ class _OutputReader:
 
     def _extend(self, readings: list[Reading], line: int, ends: list[int]) -> list[Reading]:
         """Extend readings by one answer, in each valid way."""
-        users = Counter(reading.checkpoint for reading in readings)
+        taken: set[Checkpoint] = set()
         options: list[_Option] = []
         for reading in readings:
-            if users[reading.checkpoint] > 1:
-                reading = reading._replace(checkpoint=reading.checkpoint.copy())
+            if reading.checkpoint in taken:  # It has learned another reading's last answer.
+                reading = reading._replace(checkpoint=Checkpoint(self._case))
+            taken.add(reading.checkpoint)
             options += reversed([*self._options(reading, line, ends)])
         by_end: dict[int, list[_Option]] = {}
         for option in options:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Set
-from copy import copy
 from dataclasses import dataclass, field
 from functools import reduce
 from operator import and_, or_
@@ -49,17 +48,6 @@ class Spread:
         self._hearing: list[set[int]] = []  # the partitions of all nodes
         self._carrying: list[set[int]] = []  # the partitions of the nodes that keep values
         self._inlets: list[tuple[Agreement, int, int, bool]] = []  # see `_find_paths`
-
-    def copy(self) -> Spread:
-        """Return an independent copy."""
-        twin = copy(self)
-        twin.network, twin.killed_in, twin._breaks = self.network.copy(), self.killed_in.copy(), self._breaks.copy()
-        twin.may, twin.must, twin.heard_of = self.may.copy(), self.must.copy(), self.heard_of.copy()
-        twin._somewhere, twin._carried = self._somewhere.copy(), self._carried.copy()
-        twin._arrivals = defaultdict(list, {server: [*arrivals] for server, arrivals in self._arrivals.items()})
-        twin._agreements = [Agreement(one.line, one.number, {*one.servers}, one.incoming) for one in self._agreements]
-        twin._inlets = [(twin._agreements[inlet[0].number], *inlet[1:]) for inlet in self._inlets]
-        return twin
 
     def reconfigure(self, line: int, command: Command) -> None:
         """Apply a command that starts or kills a node, or changes a connection."""

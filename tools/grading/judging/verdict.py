@@ -7,6 +7,7 @@ from typing import NamedTuple
 from base.system.display import capital, printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
+from tools.grading.judging.excerpts import since_last_answer
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -45,7 +46,7 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
 
 
 def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:
-    """Report a crash or a hang, and the violations in the output up to there."""
+    """Report the violations in the output of a run that crashed or hung, and then the crash or hang."""
     notes = describe_ending(run, answers_missing=bool(verdict.unanswered))
     # A dying program may print anything, so other faults of the format are left out.
     earlier = [
@@ -56,8 +57,10 @@ def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerd
     notes.insert(1, _progress(case, verdict, is_hang=run.ending == "time", is_first=all(one.line for one in earlier)))
     notes = [*filter(None, notes)]
     message = " ".join(notes + _stderr_notes(case, run))
-    failure = RunViolation(Kind.HANG if run.ending == "time" else Kind.CRASH, 0, message, unanswered=verdict.unanswered)
-    return RunVerdict([failure, *earlier], verdict.answers, notes, verdict.answers_correct)
+    kind = Kind.HANG if run.ending == "time" else Kind.CRASH
+    suspects = since_last_answer(case, verdict.answers, verdict.unanswered)
+    failure = RunViolation(kind, 0, message, unanswered=verdict.unanswered, evidence=suspects)
+    return RunVerdict([*earlier, failure], verdict.answers, notes, verdict.answers_correct)
 
 
 def _progress(case: Case, verdict: OutputVerdict, is_hang: bool, is_first: bool) -> str:

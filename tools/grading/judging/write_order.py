@@ -21,12 +21,6 @@ class WriteOrder:
         self._newer: list[int] = []
         self._evidence: list[tuple[tuple[int, int], ...]] = []  # for each write: (line, writes that it beat there)
 
-    def copy(self) -> WriteOrder:
-        """Return an independent copy."""
-        twin = WriteOrder()
-        twin._older, twin._newer, twin._evidence = self._older.copy(), self._newer.copy(), self._evidence.copy()
-        return twin
-
     def add(self) -> int:
         """Add a write that is concurrent with all others, and return its number."""
         self._older.append(0)

@@ -41,6 +41,8 @@ h1, h2, h3 { line-height: 1.2; overflow-wrap: anywhere }
 h2 { margin-top: 2.5rem; border-top: 1px solid #8a93a0; padding-top: 1rem }
 table { border-collapse: collapse; width: 100% }
 th, td { text-align: left; vertical-align: top; padding: .25rem .75rem .25rem 0; overflow-wrap: anywhere }
+.tests th, .tests td:nth-child(2) { white-space: nowrap }
+.tests td:first-child { width: 35% }
 .wrong th { width: 6rem; font-weight: normal; color: #5c6573 }
 .no { color: #c81e3a }
 .ok { color: #15803d }
@@ -89,17 +91,19 @@ def _document(title: str, body: Iterable[str]) -> str:
 
 def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
     identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
-    messages = (identity or result.qualifier, *result.notes, result.problem)
+    messages = (identity or result.qualifier, *result.notes)
     yield from (f"<p>{_text(message)}</p>" for message in messages if message and message not in result.advice)
     if result.problem in result.advice:
         yield "<p>Your work could not be graded automatically. Your teacher has the details.</p>"
+    elif result.problem:
+        yield f"<p>Problem: {_text(result.problem)}</p>"
     if result.problem and result.built:
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"
     shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
     repeated = repeated_errors(shown)
     if shown:
-        yield "<table>\n<tr><th>test</th><th>points</th><th>result</th></tr>"
+        yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
         for test in shown:
             name = _text(test.case.name)
             name = name if test.passed else f'<a href="#test-{repeated.get(test.number, test).number}">{name}</a>'
@@ -126,7 +130,8 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     is_certain = wrong and not any(difference.rivals for difference in wrong)
     if is_certain and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
         yield "<h3>The run</h3>"
-        yield "<p>The diagram shows your program's answers, and ✗ marks the wrong ones."
+        marked = "the wrong ones" if len(wrong) == 1 or not mark.violations else "those that can't all be right"
+        yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
         yield "The messages and writes are those of one correct run; yours may differ.</p>"
         yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
         yield draw(_with_answers(timeline, dict(mark.answers)), instead=labels)
@@ -136,27 +141,21 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
 
 def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     """Show the first fault with the script lines that bear on it, and fold everything else away."""
-    first = mark.violations[0] if mark.violations else None
-    if first is None:
-        shown, at_fault = (
-            mark.differences[:1],
-            [line for one in mark.differences[:1] for line in (one.line, *one.rivals)],
-        )
+    if mark.violations:
+        at_fault = {line for violation in mark.violations for line in violation.at_fault}
     else:
-        shown, at_fault = tuple(one for one in mark.differences if one.line == first.line), [*first.at_fault]
-    later = {violation.message for violation in mark.violations[1:]}
-    notes = [note for note in mark.notes if note in later]
-    others = [difference for difference in mark.differences if difference not in shown]
-    yield from _notes([note for note in mark.notes if note not in later])
+        at_fault = {line for one in mark.differences[:1] for line in (one.line, *one.rivals)}
+    shown = mark.differences if mark.violations else mark.differences[:1]
+    yield from _notes(mark.notes)
     yield from _differences(shown)
     if mark.excerpt:
         yield "<h3>The lines that bear on it</h3>"
-        yield f"<p>These are {len(mark.excerpt)} of the script's {len(case.script):,} commands, with your answers."
-        yield "A long script has no diagram.</p>"
+        yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands,"
+        yield "with your answers. A long script has no diagram.</p>"
         yield f"<pre>{_lines(_excerpt(case, mark, at_fault))}</pre>"
-    if notes or others:
-        yield f"<details><summary>{more(len(notes) + len(others), 'fault')}</summary>"
-        yield from (*_notes(notes), *_differences(others), "</details>")
+    if others := mark.differences[len(shown) :]:
+        yield f"<details><summary>{more(len(others), 'fault')}</summary>"
+        yield from (*_differences(others), "</details>")
     yield "<details><summary>The whole script and output</summary>"
     yield from (*_script_and_output(case, mark), "</details>")
 

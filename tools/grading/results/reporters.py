@@ -128,7 +128,7 @@ def summary(result: CaseResult) -> str:
     if result.passed:
         return "correct"
     if mark.violations:
-        return listed(dict.fromkeys(violation.kind.headline for violation in mark.violations))
+        return listed(dict.fromkeys(violation.headline for violation in mark.violations))
     if not result.case.questions:
         return "no output was expected, but the run failed"
     answers = f"{mark.gained} of {mark.total} lines correct"

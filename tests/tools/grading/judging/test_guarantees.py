@@ -49,8 +49,8 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
         (
             "put 5 x a, get 6 x, put 6 x b, get 6 x",
             "a a",
-            "Read Your Writes: Client 6 wrote x = b in line 7, then read the older a in line 8; client 6 read x = a "
-            "in line 6 before writing b.",
+            "Read Your Writes is violated if the answer to line 6 is right: client 6 wrote x = b in line 7, then read "
+            "the older a in line 8; client 6 read x = a in line 6 before writing b.",
         ),
         (MOVED, "ERR_KEY", "Read Your Writes: Client 5 wrote x = b in line 8, then got ERR_KEY in line 11."),
         (
@@ -61,8 +61,8 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
         (
             "put 5 x a, put 6 x b, get 5 x, get 6 x",
             "b a",
-            "Read Your Writes: Client 6 wrote x = b in line 6, then read the older a in line 8; line 7 implies that b "
-            "supersedes a.",
+            "Read Your Writes is violated if the answer to line 7 is right: client 6 wrote x = b in line 6, then read "
+            "the older a in line 8; line 7 implies that b supersedes a.",
         ),
         (
             "put 5 x a, stabilize, printStore 1",
@@ -96,7 +96,10 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
     ids=lambda text: text.partition(":")[0][:20],
 )
 def test_violation_names_its_lines(script: str, values: str, message: str) -> None:
-    assert violations(script, values)[0] == message
+    (violation,) = violations(script, values)
+    kind, _, sentence = message.partition(": ")
+    assert violation.startswith(kind.partition(" is violated")[0]) and sentence in violation
+    assert kind in violation and ("is violated if" in kind) == ("is violated if" in violation)
 
 
 def test_durability_is_optional() -> None:
@@ -114,7 +117,7 @@ def test_client_cache_can_be_forbidden() -> None:
 def test_err_key_from_a_server_that_may_lack_the_key(access: str, values: str) -> None:
     script = f"{access}, joinServer 2, breakConnection 5 0, createConnection 5 2, get 5 x"
     (violation,) = violations(script, f"{values} ERR_KEY")
-    assert violation.startswith("ERR_KEY instead of ERR_DEP: ") and violation.endswith("print ERR_DEP here.")
+    assert violation.startswith("ERR_KEY instead of ERR_DEP: ") and "print ERR_DEP here." in violation
     assert violations(script, f"{values} ERR_KEY", allow_err_key=True) == []
 
 

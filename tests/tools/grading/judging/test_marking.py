@@ -7,7 +7,7 @@ import re
 from random import Random
 
 import pytest
-from support.cases import CORRECT, case, marked, wrong_lines
+from support.cases import CORRECT, case, marked
 
 from tools.grading.judging.marking import mark
 from tools.grading.judging.settings import CONFLICTS
@@ -30,14 +30,15 @@ def test_unmatched_lines_are_shown(pattern: str) -> None:
 
 @pytest.mark.parametrize("questions", [b"printStore 1", b"get 6 x\nget 6 y"])
 def test_leak_names_the_break(questions: bytes) -> None:
-    notes = marked(b"x:a\ny:b\n", script=CUT + b"put 5 y b\n" + questions).notes
-    assert len(notes) == 2 and all(note.endswith("crossed the link that was broken in line 5.") for note in notes)
+    (note,) = marked(b"x:a\ny:b\n", script=CUT + b"put 5 y b\n" + questions).notes
+    assert note.endswith("crossed the link that was broken in line 5.")
 
 
 @pytest.mark.parametrize("conflicts", CONFLICTS)
 def test_divergence_names_both_lines(conflicts: str) -> None:
     script = CUT + b"put 6 x b\ncreateConnection 0 1\nstabilize\nprintStore 0\nprintStore 1"
     assert marked(b"x:a\nx:b\n", script=script, conflicts=conflicts).notes == (
+        "The answers to lines 10 and 11 can't both be right. "
         "After the stabilize in line 9, server 0 had x = a in line 10, but server 1 had x = b in line 11.",
     )
 
@@ -98,7 +99,8 @@ def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool
     if not is_sorted:
         stores = [Random(number).sample(store, len(store)) for number, store in enumerate(stores)]
     differences = marked(printed(stores), script=script, check=check).differences
-    assert [wrong.got.split() for wrong in differences] == stores[5:]
+    lost = lost[:1] if check == "guarantees" else lost  # Only the first violation is reported.
+    assert [wrong.got.split() for wrong in differences] == stores[5 : 5 + len(lost)]
     assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
 
 
@@ -113,36 +115,3 @@ def test_lost_keys_cost_little_more_than_none(check: str) -> None:
         return sum(entry.callcount for entry in profile.getstats())
 
     assert count_calls([90, 30, 170, 10, 17]) < 4 * count_calls([-1] * 5) < 4 * 500 * 1200
-
-
-THREE = "joinServer 0, joinServer 1, joinServer 2, joinClient 5 0, joinClient 6 1, joinClient 7 2, "
-CONFLICT = THREE + "put 5 x a, put 6 x b, put 7 x c, stabilize, "
-
-
-@pytest.mark.parametrize(
-    ("script", "values", "blamed"),
-    [
-        (THREE + "put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", [0]),
-        (THREE + "put 5 x a, put 5 x b, stabilize, get 6 x, get 7 x, get 5 x", "a a b", [0, 1]),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x", "b c c", [0]),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x", "c b c", [1]),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b c", [0, 1, 2]),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x, stabilize, get 5 x", "b c c c", [0]),
-        (CONFLICT + "get 5 x, stabilize, get 6 x, get 7 x", "b c c", [0, 1, 2]),
-        (CONFLICT + "get 5 x, get 6 x, stabilize, get 7 x", "b b c", [2]),
-        (THREE + "put 5 x a, put 6 x b, get 5 x, get 6 x", "b a", [0, 1]),
-        (THREE + "put 5 x a, put 5 x b, get 6 x, get 6 x", "b a", [1]),
-    ],
-)
-def test_no_answer_is_blamed_for_another(script: str, values: str, blamed: list[int]) -> None:
-    test = case(script.replace(", ", "\n").encode(), check="guarantees")
-    result = mark(test, RunResult("".join(f"x:{value}\n" for value in values.split()).encode(), b"", "ended"))
-    assert wrong_lines(result) == [test.questions[number].line for number in blamed]
-
-
-def test_one_misleading_answer_in_a_long_script_is_one_fault() -> None:
-    """If line 9 is believed, b supersedes a, and each later answer violates a guarantee."""
-    script = THREE + "put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x, printStore 2" + ", stabilize" * 60
-    result = marked(b"x:b\nx:a\nx:a\n", script=script.replace(", ", "\n").encode(), check="guarantees")
-    (violation,) = result.violations
-    assert "One wrong answer, to line 9, would explain" in violation.message

@@ -93,7 +93,7 @@ def test_answers_without_keys() -> None:
 @pytest.mark.parametrize(
     ("output", "message"),
     [
-        (b"a:red\n", "Line 9 (get 6 b) has no answer; the output ends before it."),
+        (b"a:red\n", "Line 9 (get 6 b) has no answer; the output ends before it. In all, 3 gets have no answer."),
         (b"a:red\nb=big\n", "the next output is 'b=big'."),
         (CORRECT + b"b:big\n", "line 12 (get 5 a), it printed an extra answer: 'b:big'."),
         (CORRECT + b"bye\n", "a line that is not an answer: 'bye'."),
@@ -130,10 +130,10 @@ def test_equally_good_readings_are_a_tie(check: str) -> None:
 def test_stale_answers_are_not_shifted_into_place() -> None:
     script = START + b"\n".join(b"put 5 x v%d\nget 5 x" % number for number in range(5))
     violations = marked(b"x:ERR_KEY\nx:v0\nx:v1\nx:v2\nx:v3\n", script=script, check="guarantees").violations
-    assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES] * 5
+    assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES]
 
 
-@pytest.mark.parametrize("copies", [0, 2, 5])
+@pytest.mark.parametrize("copies", [2, 5])
 def test_many_faults_of_the_format_violate_no_guarantee(copies: int) -> None:
     """Every other get is answered that many times."""
     script = START + b"\n".join(b"put 5 x v%d\nget 5 x\nget 5 y" % number for number in range(20))
@@ -141,6 +141,33 @@ def test_many_faults_of_the_format_violate_no_guarantee(copies: int) -> None:
     result = marked(output, script=script, check="guarantees")
     assert [(one.kind, one.at_fault) for one in result.violations] == [(Kind.FORMAT, (line,)) for line in (5, 8, 11)]
     assert "Only the first faults" in result.notes[-1]
+
+
+@pytest.mark.parametrize(
+    ("gets", "output", "message"),
+    [
+        (b"x x x x x y", b"x x x y", "2 gets have no answer. The output doesn't show which, but those before line 4"),
+        (b"x y x y x y", b"y y y", "Line 4 (get 5 x) has no answer. In all, 3 gets have no answer."),
+    ],
+)
+def test_several_missing_answers_are_counted(gets: bytes, output: bytes, message: str) -> None:
+    script = START + b"\n".join(b"get 5 " + key for key in gets.split())
+    stdout = b"".join(key + b":ERR_KEY\n" for key in output.split())
+    (violation,) = marked(stdout, script=script, check="guarantees").violations
+    assert violation.message.startswith(message)
+
+
+def test_missing_answer_may_look_like_a_contradiction() -> None:
+    """If the line answers the get, the store has lost a key that the get showed."""
+    script = START + b"put 5 x a\njoinClient 6 1\nget 6 x\nprintStore 1"
+    (tie,) = marked(b"x:a\n", script=script, check="guarantees").violations
+    assert tie.kind is Kind.UNCLEAR and "Line 6 (get 6 x) has no answer" in tie.message and "Retention" in tie.message
+
+
+def test_each_division_has_another_violation() -> None:
+    script = START + b"joinServer 2\nput 5 x a" + b"\nprintStore 1\nprintStore 2\nget 5 y" * 2
+    (violation,) = marked(b"x:a\ny:ERR_KEY\ny:ERR_KEY\n", script=script, check="guarantees").violations
+    assert violation.kind is Kind.UNCLEAR and "In one division: The answers to lines" in violation.message
 
 
 @pytest.mark.long

@@ -10,6 +10,7 @@ from submissions.variants import Plain
 from support.cases import CORRECT, SCRIPT, case, guarantee_case, run_variant
 
 from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.marking import mark
 from tools.grading.judging.verdict import check_run
 from tools.grading.running.program import RunResult
 from tools.grading.short_scripts import short_scripts
@@ -44,7 +45,24 @@ def test_hang_after_the_last_answer_leaves_no_store_unanswered() -> None:
 
 def test_wrong_answer_before_a_hang_is_reported() -> None:
     violations = check_run(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).violations
-    assert [violation.kind for violation in violations] == [Kind.HANG, Kind.READ_YOUR_WRITES]
+    assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES, Kind.HANG]
+    notes = mark(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).notes
+    assert notes == tuple(violation.message for violation in violations)
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+@pytest.mark.parametrize(("answers", "first", "last"), [(0, 1, 3), (1, 3, 34), (2, 34, 65)])
+def test_excerpt_of_a_crash_has_every_command_since_the_last_answer(
+    check: str, answers: int, first: int, last: int
+) -> None:
+    script = b"joinServer 0\njoinClient 5 0" + (b"\nget 5 x" + b"\nput 5 y v" * 30) * 2 + b"\nstabilize"
+    result = mark(case(script, check=check), RunResult(b"x:ERR_KEY\n" * answers, b"", "ended", -signal.SIGSEGV))
+    assert {*range(first, last + 1)} <= {line for line, _ in result.excerpt} <= {2, *range(first, last + 1)}
+
+
+def test_crash_without_output_has_no_correct_answers() -> None:
+    result = mark(case(b"joinServer 0\nprintStore 0", check="guarantees"), RunResult(b"", b"", "ended", 1))
+    assert result.notes == ("It exited with status 1 without any output.",)
 
 
 @pytest.mark.parametrize(("lines", "unanswered"), [(0, 7), (1, 9), (2, 10), (3, 10), (4, 11), (5, 12)])

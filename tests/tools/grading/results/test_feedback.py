@@ -132,7 +132,7 @@ def test_long_values(tmp_path: Path) -> None:
 def test_long_script(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "k:v\n" * 59, "joinServer 0\njoinClient 5 0\n" + "get 5 k\n" * 59))
     assert "58 more faults" in text and "… and 38 more wrong or missing answers." in text
-    assert "These are 2 of the script's 61 commands" in text and ">   3  get 5 k  → k:v\n" in text
+    assert "This excerpt has 2 of the script's 61 commands" in text and ">   3  get 5 k  → k:v\n" in text
 
 
 def test_lists_of_a_wrong_answer_count_their_rest(tmp_path: Path) -> None:
