@@ -20,7 +20,7 @@ from itertools import accumulate, pairwise
 from typing import NamedTuple
 
 from tools.grading.judging.case import ERRORS, Case, Line
-from tools.grading.judging.shared_checkers import Answer, Checkpoint
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 
 Ends = dict[int, list[int]]
 """The positions at which each question's answer can end, in ascending order. Its keys are script lines, in order."""
@@ -70,6 +70,10 @@ class Divisions:
     def is_cut_off_at(self, position: int) -> bool:
         """Check whether the program was stopped at this position."""
         return position == self._cut
+
+    def is_repetition(self, start: int, end: int) -> bool:
+        """Check whether all lines in a span repeat the line before it."""
+        return start > 0 and all(self.pairs[position] == self.pairs[start - 1] for position in range(start, end))
 
     def ends_after(self, line: int, start: int, ends: list[int]) -> list[int]:
         """Return those of the *ends* at which a well-formed answer that begins at *start* can end."""

@@ -21,22 +21,21 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from functools import partial
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
-from tools.grading.judging.blame import check_answers
 from tools.grading.judging.case import Case
+from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.divisions import Divisions, Ends
-from tools.grading.judging.fewest_faults import Explanation, explain_output
+from tools.grading.judging.fewest_faults import Explainer, Explanation
 from tools.grading.judging.format_faults import FormatFaults
-from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
+from tools.grading.judging.guarantees import ERR_KEY, RunViolation
 from tools.grading.judging.output import ParsedOutput
-from tools.grading.judging.shared_checkers import Answer, AnswerCheck, Checkpoint, Reading, answer_checks
+from tools.grading.judging.witness import all_reads, first_violation
 
 _MAX_READINGS = 8
 """Per position in the output."""
-
-_NO_READING = RunViolation(Kind.UNCLEAR, 0, "However the output is divided into answers, one of them is wrong.")
 
 
 class OutputVerdict(NamedTuple):
@@ -51,6 +50,17 @@ class OutputVerdict(NamedTuple):
     """Whether every answer is there and correct, even if there are other lines too."""
 
 
+class Reading(NamedTuple):
+    """A division of the output up to a position, with a checker that learns its answers."""
+
+    position: int
+    answers: dict[int, Answer]
+    """By script line."""
+    checkpoint: Checkpoint
+    """Readings that differ only in their last answer share it."""
+    unanswered: int = 0
+
+
 class _Option(NamedTuple):
     """One valid way to extend a reading by the next answer."""
 
@@ -61,11 +71,6 @@ class _Option(NamedTuple):
     unanswered: int
 
 
-def is_valid(case: Case, output: ParsedOutput) -> bool:
-    """Check whether an output keeps the guarantees. This is faster than explaining why it doesn't."""
-    return not output.noise and bool(_OutputReader(case, output).valid_reading())
-
-
 def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
     """Check an output against the guarantees, as configured by the case's settings."""
     reader, describe = _OutputReader(case, output), FormatFaults(case, output)
@@ -73,10 +78,8 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
         bounds = pairwise(accumulate(map(len, reading.answers.values()), initial=0))
         found = Explanation([], reading.answers, dict(zip(reading.answers, bounds, strict=True)), reading.unanswered)
     else:
-        found = explain_output(case, reader.divisions, describe)
+        found = Explainer(case, output, reader.divisions, describe).explain()
     violations = _with_noise(output, found, describe) if output.noise else found.violations
-    if not (violations or reading or output.cut_off):
-        violations = [_NO_READING]
     answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in found.answers.items()}
     return OutputVerdict(violations, answers, found.unanswered, bool(reading) and not found.unanswered)
 
@@ -108,7 +111,8 @@ class _OutputReader:
         ends, faults = divisions.least_faulty(most_complete=bool(reading))
         if ends == divisions.natural_ends:
             return reading
-        if not reading and (faults or check_answers(self._case, divisions.undisputed_answers(ends))):
+        undisputed = all_reads(self._case, divisions.undisputed_answers(ends))
+        if not reading and (faults or first_violation(self._case, undisputed)):
             return None
         return max(filter(None, (reading, self._follow(ends))), key=_progress, default=None)
 
@@ -122,8 +126,13 @@ class _OutputReader:
 
     def _extend(self, readings: list[Reading], line: int, ends: list[int]) -> list[Reading]:
         """Extend readings by one answer, in each valid way."""
-        checks = answer_checks(self._case, readings, line)
-        options = [option for check in checks for option in [*self._options(check, line, ends)][::-1]]
+        taken: set[Checkpoint] = set()
+        options: list[_Option] = []
+        for reading in readings:
+            if reading.checkpoint in taken:  # It has learned another reading's last answer.
+                reading = reading._replace(checkpoint=Checkpoint(self._case))
+            taken.add(reading.checkpoint)
+            options += reversed([*self._options(reading, line, ends)])
         by_end: dict[int, list[_Option]] = {}
         for option in options:
             by_end.setdefault(option.end, []).append(option)
@@ -141,9 +150,10 @@ class _OutputReader:
                 extended.append(Reading(end, answers, option.reading.checkpoint, option.unanswered))
         return extended
 
-    def _options(self, check: AnswerCheck, line: int, ends: list[int]) -> Iterator[_Option]:
+    def _options(self, reading: Reading, line: int, ends: list[int]) -> Iterator[_Option]:
         """Check each answer that can continue a reading, shortest first. Only the added keys are checked again."""
-        reading, keys, is_wrong = check
+        checker = reading.checkpoint.advance(self._case, reading.answers, line)
+        keys, is_wrong = checker.keys, partial(checker.is_wrong, line, self._case.commands[line])
         is_store = self._case.commands[line].name == "printStore"
         ends = self.divisions.ends_after(line, reading.position, ends)
         answer = dict.fromkeys(keys if is_store else (), ERR_KEY) | self.divisions.answer(
