@@ -30,7 +30,7 @@ class Finding(NamedTuple):
     @property
     def title(self) -> str:
         """The name of the failure in reports."""
-        return self.violation.kind.headline
+        return self.violation.headline
 
     @property
     def length(self) -> int:
