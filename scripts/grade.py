@@ -40,7 +40,7 @@ from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
 from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
-from tools.grading.intake.downloads import Source, find_sources
+from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.intake.roster import Roster, RosterError, read_roster
 from tools.grading.intake.submissions import (
@@ -62,15 +62,15 @@ from tools.grading.judging.suite import (
     read_suite,
     write_template,
 )
-from tools.grading.results.course import Course
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook
+from tools.grading.results.grading_run import GradingRun
 from tools.grading.results.marksheet import Marksheet, errors_of
-from tools.grading.results.outputs import Outputs
+from tools.grading.results.outputs import GradeOutputs
 from tools.grading.results.record import stamp_of
+from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import FORMATS, text
 from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
-from tools.grading.results.works import Result, result_to_record
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, exit_message
 from tools.grading.running.launch import user_problem
@@ -141,8 +141,8 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster |
     gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
     stamp = stamp_of(options.tests, options.only, suite.cases)
-    outputs = Outputs(files, options.feedback, stamp, options.submissions, options.roster, suite.problems)
-    course = Course(outputs, suite.cases, roster if options.submissions else None)
+    outputs = GradeOutputs(files, options.feedback, stamp, options.submissions, options.roster, suite.problems)
+    course = GradingRun(outputs, suite.cases, roster if options.submissions else None)
     is_own_upload = bool(roster and not users_files([Path(os.path.realpath(roster.path))]))
 
     isolate, hidden = not options.no_namespaces, [*_confidential_paths(options, suite), *course.private_paths()]
@@ -153,7 +153,7 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster |
         if options.submissions:
             found = find_sources(options.submissions, workers.folder, course.sources())
         else:
-            found = [(Source(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
+            found = [(SubmissionSource(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
         sheet, due = course.plan(found)
         # A page that can't be written must not cost the marks, and is reported after them.
         pages = outputs.page_paths(sheet)
@@ -163,7 +163,7 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster |
         ungraded = _errors(submissions, [(one.problem, one.fault) for one in submissions], workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
-        results: dict[int, Result] = {}
+        results: dict[int, RecordedResult] = {}
         try:
             _grade(options, submissions, sheet, workers, results)
             signals.ignore()  # until the results are safe
@@ -263,7 +263,7 @@ def _grade(
     submissions: Sequence[Submission],
     sheet: Marksheet,
     workers: Workers,
-    results: dict[int, Result],
+    results: dict[int, RecordedResult],
 ) -> None:
     """Run all tests. Add each submission's result to *results*, and print it, as soon as it is complete."""
     total = len(sheet.cases) * sum(not submission.problem for submission in submissions)
@@ -274,7 +274,7 @@ def _grade(
             show_progress(f"graded {number} of {total} tests")
             yield result
 
-    def recorded() -> Iterator[tuple[int, Result]]:
+    def recorded() -> Iterator[tuple[int, RecordedResult]]:
         for index, graded in collect(submissions, with_progress(), sheet.cases):
             results[index] = result_to_record(submissions[index], graded)
             yield index, results[index]

@@ -24,7 +24,7 @@ from support import forking
 from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.submissions import Submission
 from tools.grading.results.latest import named
-from tools.grading.results.works import Work
+from tools.grading.results.recorded_submission import RecordedSubmission
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 CORRECT = 'print("a:b")\n'
@@ -80,7 +80,7 @@ def hand_in(folder: Path, files: Files, executable: bool = True) -> Path:
 
 def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
     """Find the submissions at these paths, with the names that a first run gives them."""
-    return named([Work(source) for source, _ in find_sources(paths, scratch)])
+    return named([RecordedSubmission(source) for source, _ in find_sources(paths, scratch)])
 
 
 def special_files(folder: Path) -> list[Path]:

@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from base.system.display import listed, printable
 from base.system.output_file import write_file
-from tools.grading.gradescope.schedule import Progress, run_tests
+from tools.grading.gradescope.schedule import CaseProgress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.judging.case import Case
@@ -75,7 +75,7 @@ def main(source: Path, root: Path, started: float) -> int:
     python = choose_python(str(environment)) if environment.exists() else sys.executable  # setup.sh chose it.
     packages = () if environment.exists() else own_packages()  # for a wrapper that starts another Python
     submission = Submission("submission", root / "submission", rules, packages=packages)
-    finished: dict[int, Progress] = {}
+    finished: dict[int, CaseProgress] = {}
     _save(results, submission, cases, finished)
     workers = Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata])
     deadline = started + prepared["deadline"]
@@ -127,7 +127,7 @@ def _time_limit(seconds: float) -> Iterator[None]:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def _unfinished(cases: Sequence[Case], finished: Mapping[int, Progress]) -> list[Case]:
+def _unfinished(cases: Sequence[Case], finished: Mapping[int, CaseProgress]) -> list[Case]:
     return [case for number, case in enumerate(cases, 1) if number not in finished or not finished[number].is_final]
 
 
@@ -148,7 +148,7 @@ def _save(
     path: Path,
     submission: Submission,
     cases: Sequence[Case],
-    finished: Mapping[int, Progress],
+    finished: Mapping[int, CaseProgress],
     is_final: bool = False,
 ) -> None:
     """Replace results.json atomically. Gradescope adds up the scores of the tests."""
@@ -178,7 +178,7 @@ def _describe_skipped(cases: Sequence[Case]) -> str:
     return f"The autograder ran out of time, so these tests did not get their full timeout: {listed(names)}."
 
 
-def _test(number: int, case: Case, progress: Progress | None, missing: str) -> dict[str, Any]:
+def _test(number: int, case: Case, progress: CaseProgress | None, missing: str) -> dict[str, Any]:
     """Describe one test. *missing* says why it may have no result."""
     # With a "hidden" test, Gradescope would never show the student's total.
     is_secret = case.settings.is_generated_hidden

@@ -22,7 +22,7 @@ _RESERVED_SHARE = 0.5
 """The part of the time that the first pass divides among all runs in advance."""
 
 
-class Progress(NamedTuple):
+class CaseProgress(NamedTuple):
     """The result of a test so far."""
 
     result: CaseResult
@@ -47,7 +47,7 @@ def longest_time(cases: Sequence[Case], scale: float = 1.0) -> float:
 
 def run_tests(
     cases: Sequence[Case], run: Callable[[Case], CaseResult], seconds_left: Callable[[], float]
-) -> Iterator[Progress]:
+) -> Iterator[CaseProgress]:
     """Yield each test's result, and again whenever a repeated run changes it. The caller stops at its deadline."""
     pauses = longest_time(cases, 0)
     short = min(1.0, max(0.0, _RESERVED_SHARE * (seconds_left() - pauses) / (longest_time(cases) - pauses)))
@@ -55,10 +55,10 @@ def run_tests(
     results: list[list[CaseResult]] = [[] for _ in cases]
     to_repeat: list[tuple[int, int]] = []  # the indexes of a test and of its run
 
-    def progress(test: int) -> Progress:
+    def progress(test: int) -> CaseProgress:
         marks = tuple(mark for result in results[test] for mark in result.marks)
         seconds = round(sum(result.seconds for result in results[test]), 3)
-        return Progress(CaseResult(cases[test], test + 1, marks, seconds), test not in dict(to_repeat))
+        return CaseProgress(CaseResult(cases[test], test + 1, marks, seconds), test not in dict(to_repeat))
 
     for test, case in enumerate(cases):
         for index in range(case.settings.runs):

@@ -35,7 +35,7 @@ _MAX_DOWNLOAD_BYTES = 16 << 30
 _MAX_DOWNLOAD_FILES = 1_000_000
 
 
-class Source(NamedTuple):
+class SubmissionSource(NamedTuple):
     """Where a submission was found. With the sources of the rest of the class, that decides its name."""
 
     path: Path
@@ -47,7 +47,9 @@ class Source(NamedTuple):
     aliases: tuple[str, ...] = ()
 
 
-def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] = ()) -> list[tuple[Source, Submission]]:
+def find_sources(
+    paths: Sequence[Path], scratch: Path, known: Iterable[SubmissionSource] = ()
+) -> list[tuple[SubmissionSource, Submission]]:
     """Return one submission per student, in the order of the paths. Downloads are unpacked below *scratch*.
 
     *known* is the rest of the class. The final names depend on it too, and come from `names_of`.
@@ -82,7 +84,7 @@ def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] =
         aliases = [alias for entry in entries for alias in _file_names(entry, is_given=entry == path)]
         if isinstance(owner, Path):
             place = Path(os.path.abspath(path if owner == path else path / owner.name))
-            source = Source(place, os.path.isfile(owner), aliases=tuple(aliases))
+            source = SubmissionSource(place, os.path.isfile(owner), aliases=tuple(aliases))
             problem, fault = errors.get(owner, ("", Fault.SUBMISSION))
             found.append((source, Submission(owner.name, owner, aliases=source.aliases, problem=problem, fault=fault)))
             continue
@@ -92,7 +94,7 @@ def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] =
         account = owner._replace(id_is_certain=not all(uploads[entry].has_second_reading for entry in entries))
         aliases += [owner.name, f"{owner.name}_{owner.id}", owner.id]
         is_whole = len(holders) == 1 and path in whole
-        source = Source(Path(os.path.abspath(path)), os.path.isfile(path), account, is_whole, tuple(aliases))
+        source = SubmissionSource(Path(os.path.abspath(path)), os.path.isfile(path), account, is_whole, tuple(aliases))
         submission = Submission(owner.name, aliases=source.aliases, account=account)
         if not errors.keys().isdisjoint(entries):
             found.append((source, replace(submission, problem=_TOO_LONG)))
@@ -102,7 +104,7 @@ def find_sources(paths: Sequence[Path], scratch: Path, known: Iterable[Source] =
     return found
 
 
-def names_of(sources: Sequence[Source]) -> list[str]:
+def names_of(sources: Sequence[SubmissionSource]) -> list[str]:
     """Name the submissions of a class after their paths, or else after their accounts."""
     files = {source.path for source in sources if source.is_file}
     by_path = _distinct_names([*{source.path for source in sources if source.is_whole}], files)

@@ -3,7 +3,7 @@
 scoring                          runs all tests and adds up the marks
 attention                        what the teacher should check, and which doubts withhold a mark
 record, works                    the record of a class's marks, from which every output is made
-record_files, typed_json         store it beside the outputs
+record_file, typed_json         store it beside the outputs
 latest, marksheet                name and match its work, and give each student a row
 hand_marks                       reads the teacher's changes from the CSV file
 gradebook                        fills in a Canvas or Moodle export

@@ -36,7 +36,7 @@ _CANVAS_NUMBER = re.compile(
 """Canvas writes two decimals, which a spreadsheet may drop, and may group digits. So 1.000 can't be read."""
 
 
-class Entered(NamedTuple):
+class EnteredGrade(NamedTuple):
     """What the record remembers of one cell."""
 
     score: float
@@ -71,7 +71,7 @@ class Gradebook:
             header["id"] if (header := _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])) else ""
         )
         self._is_own_upload = False
-        self.entered: dict[str, Entered] = {}
+        self.entered: dict[str, EnteredGrade] = {}
         """What to remember for the next run, by assignment and student."""
         self.replaced: dict[Student, str] = {}
         """A sentence for each grade that was overwritten, other than our own."""
@@ -95,7 +95,7 @@ class Gradebook:
         """Whether any cell differs from the export."""
         return self._rows != self._roster.rows
 
-    def recall(self, entered: Mapping[str, Entered], is_own_upload: bool) -> None:
+    def recall(self, entered: Mapping[str, EnteredGrade], is_own_upload: bool) -> None:
         """Continue after earlier uploads. An export that *is_own_upload* doesn't show what has reached the platform."""
         self.entered, self._is_own_upload = dict(entered), is_own_upload
 
@@ -122,14 +122,14 @@ class Gradebook:
             if cell and is_missing:
                 return f"nothing was handed in, but the cell is {cell}"
             if last and last.score == score:
-                self.entered[key] = Entered(score, (new,), old)
+                self.entered[key] = EnteredGrade(score, (new,), old)
                 return f"its grade was changed to {cell or 'nothing'} after the mark of {score:g} was entered"
             if cell and not is_current:
                 return f"its grade of {cell} may be newer than the mark of {score:g}; grade it again to replace that"
             if cell:
                 self.replaced[student] = f"the gradebook had {cell}, which was replaced by {self._format(grade)}"
         exported = last.exported if last and self._is_own_upload else old
-        self.entered[key] = Entered(score, tuple(dict.fromkeys((*older, old, new))), exported)
+        self.entered[key] = EnteredGrade(score, tuple(dict.fromkeys((*older, old, new))), exported)
         self._set(student, cell if is_missing and old == new else self._format(grade))
         return ""
 

@@ -10,10 +10,10 @@ from tools.grading.intake.downloads import names_of
 from tools.grading.intake.owners import match_students
 from tools.grading.intake.roster import Roster, Student
 from tools.grading.intake.submissions import Submission
-from tools.grading.results.works import Work
+from tools.grading.results.recorded_submission import RecordedSubmission
 
 
-def named(works: Sequence[Work]) -> list[Submission]:
+def named(works: Sequence[RecordedSubmission]) -> list[Submission]:
     """Return what is needed to match each work: the names that it would have if all were graded in one run."""
     names = names_of([work.source for work in works])
     return [
@@ -22,7 +22,9 @@ def named(works: Sequence[Work]) -> list[Submission]:
     ]
 
 
-def latest_works(works: Sequence[Work], roster: Roster | None) -> tuple[list[Work], dict[int | None, str]]:
+def latest_works(
+    works: Sequence[RecordedSubmission], roster: Roster | None
+) -> tuple[list[RecordedSubmission], dict[int | None, str]]:
     """Leave out the work whose students have another that arrived later, such as `late/ann.zip`.
 
     Only a class list can tell that from a namesake's. Also return a sentence for each successor, by its new index.

@@ -15,13 +15,13 @@ from tools.grading.judging.case import Case
 from tools.grading.results.attention import NO_ANSWER
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.latest import latest_works, named, student_keys
-from tools.grading.results.record import HandMark, Record, Subject, WrittenRow
+from tools.grading.results.record import ClassRecord, HandMark, RowKey, WrittenRow
+from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, in_doubt
 from tools.grading.results.reporters import csv_rows, made_unique
 from tools.grading.results.scoring import SubmissionResult, total_points
-from tools.grading.results.works import Result, Work, in_doubt
 from tools.grading.running.grader_failures import BUG
 
-_NOTHING_HANDED_IN = Result(problem="nothing was handed in", fault=Fault.EMPTY)
+_NOTHING_HANDED_IN = RecordedResult(problem="nothing was handed in", fault=Fault.EMPTY)
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
@@ -38,7 +38,7 @@ class _Row:
     work: int | None
     """An index into `Marksheet.works`."""
     student: Student | None = None
-    absence: Result = _NOTHING_HANDED_IN
+    absence: RecordedResult = _NOTHING_HANDED_IN
     """The result of a student without work."""
     hand_marks: Sequence[HandMark] = ()
     why_unmatched: str = ""
@@ -52,7 +52,7 @@ class _Row:
 class Marksheet:
     """One row per student of the class list, followed by one per submission that is not certainly a student's."""
 
-    def __init__(self, record: Record, cases: Sequence[Case], roster: Roster | None = None) -> None:
+    def __init__(self, record: ClassRecord, cases: Sequence[Case], roster: Roster | None = None) -> None:
         self.cases = cases
         self.works, self._instead_of = latest_works(record.works, roster)
         self.submissions = named(self.works)
@@ -90,7 +90,7 @@ class Marksheet:
             if row.absence.has_mark:
                 row.absence = in_doubt(_MAY_BE_UNMATCHED)
 
-    def _absence(self, student: Student, match: Match) -> Result:
+    def _absence(self, student: Student, match: Match) -> RecordedResult:
         """Return what a student gets without a certain submission."""
         if match.doubt:
             return in_doubt(match.doubt)
@@ -126,7 +126,7 @@ class Marksheet:
         """Return the indexes of the `works` that this run was given, in the order of their rows."""
         return [*dict.fromkeys(row.work for row in self._rows if row.work is not None and self._is_due(row))]
 
-    def fill(self, results: Iterable[tuple[int, Result]]) -> Iterator[SubmissionResult]:
+    def fill(self, results: Iterable[tuple[int, RecordedResult]]) -> Iterator[SubmissionResult]:
         """Take the results of the `due` works, by their position there, and yield this run's rows as they complete."""
         due = self.due()
         waiting, missing = deque(filter(self._is_due, self._rows)), set(due)
@@ -238,20 +238,20 @@ class Marksheet:
             elif mark.score > points:
                 yield f"its hand mark {mark.score:g} is more than the tests' {points:g} points"
 
-    def _work(self, row: _Row) -> Work | None:
+    def _work(self, row: _Row) -> RecordedSubmission | None:
         return None if row.work is None else self.works[row.work]
 
-    def _found(self, row: _Row) -> Result:
+    def _found(self, row: _Row) -> RecordedResult:
         return work.result if (work := self._work(row)) else row.absence
 
     def _is_due(self, row: _Row) -> bool:
         """Check whether this run was given a row's work, or the row has none."""
         return row.work is None or self.works[row.work].time == self.record.time
 
-    def _subject(self, row: _Row) -> Subject:
+    def _subject(self, row: _Row) -> RowKey:
         work = self._work(row)
         student = self._keys[row.student][0] if row.student and (not work or self._team_sizes[row.work] > 1) else ""
-        return Subject(work.ids[0], work.digest, student) if work else Subject("", "", student)
+        return RowKey(work.ids[0], work.digest, student) if work else RowKey("", "", student)
 
     def _is_for_other_work(self, mark: HandMark, row: _Row) -> bool:
         return mark.subject.digest != self._subject(row).digest

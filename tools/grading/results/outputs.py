@@ -15,18 +15,18 @@ from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
 from tools.grading.intake.roster import normalise
+from tools.grading.results.csv_edits import read_edits, read_marks_table
 from tools.grading.results.feedback import render_pages
-from tools.grading.results.hand_marks import read_edits, read_marks_table
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.record import Output, Record, SuiteStamp
-from tools.grading.results.record_files import START_AFRESH, copies_of, has_content, load_record, place_for, save_record
+from tools.grading.results.record import ClassRecord, Output, SuiteStamp
+from tools.grading.results.record_file import START_AFRESH, copies_of, has_content, load_record, place_for, save_record
 from tools.grading.results.reporters import made_unique, render
 
 
-class Reading(NamedTuple):
+class EditedRecord(NamedTuple):
     """The record, with the teacher's changes to its CSV files."""
 
-    record: Record
+    record: ClassRecord
     deleted: set[str]
     """The works without a student whose rows were deleted."""
     refusals: dict[Path, str]
@@ -34,7 +34,7 @@ class Reading(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Outputs:
+class GradeOutputs:
     """The result files and the feedback pages of a run."""
 
     files: Mapping[str, str]
@@ -54,10 +54,10 @@ class Outputs:
         paths |= {"feedback": str(self.pages)} if self.pages else {}
         return {form: Path(os.path.realpath(path)) for form, path in paths.items()}
 
-    def read(self, cases: int) -> Reading:
+    def read(self, cases: int) -> EditedRecord:
         """Read the record for a suite with this number of *cases*. Raises OutputError."""
         if not self.submissions:
-            return Reading(Record(self.suite), set(), {})
+            return EditedRecord(ClassRecord(self.suite), set(), {})
         record, deleted, refusals = load_record(self._recorded.values(), self.suite, cases), set(), {}
         for output in record.outputs:
             if output.form == "csv":
@@ -69,9 +69,9 @@ class Outputs:
                 record = replace(record, hand_marks=(*record.hand_marks, *edits.hand_marks))
                 record = record.with_output(replace(output, tables=(edits.rows,)))
                 deleted |= edits.deleted
-        return Reading(record, deleted, refusals)
+        return EditedRecord(record, deleted, refusals)
 
-    def private_files(self, record: Record) -> list[Path]:
+    def private_files(self, record: ClassRecord) -> list[Path]:
         """List the files with marks: all outputs of a record, and its copies."""
         outputs = {*self._recorded.values(), *(output.path for output in record.outputs)}
         files = [file for path in outputs for file in (path, *copies_of(path), *_pages_in(path))]
@@ -119,7 +119,7 @@ class Outputs:
             return f"it was edited, but marks can only be changed in the file of --csv; {remedy}"
         return ""
 
-    def _handed_out(self, record: Record) -> set[Path]:
+    def _handed_out(self, record: ClassRecord) -> set[Path]:
         """Return the folders that must not hold the record."""
         folders = [self.suite.folder, *self.submissions, *(work.source.path for work in record.works)]
         folders += [output.path for output in record.outputs if output.form == "feedback"]
@@ -172,7 +172,7 @@ class Outputs:
         tables = (sheet.table(),) if form == "csv" else ()
         return Output(path, form, tables, tuple(page.name for page in self.page_paths(sheet) if form == "feedback"))
 
-    def _save(self, record: Record) -> list[str]:
+    def _save(self, record: ClassRecord) -> list[str]:
         if self.submissions:
             return _attempt(save_record, record, self._handed_out(record))
         deleted = (path for path in self._recorded.values() if not has_content(path) and not _pages_in(path))

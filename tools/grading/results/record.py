@@ -2,14 +2,14 @@
 
 Theory of operation
 -------------------
-The record has one `Work` per submission, and no names: marksheet.py names and matches all of them in each run, as a
+The record has one `RecordedSubmission` per submission, and no names: marksheet.py names and matches all of them in each run, as a
 first run would. A submission is the same as an earlier one if it has the same path or, in a download, the same account.
 Failing that, it succeeds one whose files are gone and have evidently been moved or replaced.
 
 The record also remembers what was written, to tell the teacher's changes from its own: the rows of each CSV file
-(hand_marks.py), and the grades that were put into the upload (gradebook.py).
+(csv_edits.py), and the grades that were put into the upload (gradebook.py).
 
-Nothing here changes a file. The fields of these classes are stored data (record_files.py).
+Nothing here changes a file. The fields of these classes are stored data (record_file.py).
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from typing import NamedTuple
 
 from base.system.text import to_text
 from tools.grading.intake.archives import stem
-from tools.grading.intake.downloads import Source, names_of
+from tools.grading.intake.downloads import SubmissionSource, names_of
 from tools.grading.intake.platforms import Platform
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
-from tools.grading.results.gradebook import Entered
-from tools.grading.results.works import Work, in_doubt
+from tools.grading.results.gradebook import EnteredGrade
+from tools.grading.results.recorded_submission import RecordedSubmission, in_doubt
 
 OUTDATED = in_doubt("the tests have changed since it was graded, so grade it again")
 
@@ -56,11 +56,11 @@ def stamp_of(folder: Path, only: Collection[str], cases: Sequence[Case]) -> Suit
     return SuiteStamp(folder.resolve(), tuple(sorted(only)), digest.hexdigest()[:16])
 
 
-class Subject(NamedTuple):
+class RowKey(NamedTuple):
     """What a row of the results is about."""
 
     work: str
-    """One of the `Work.ids`, or "" for a student without work."""
+    """One of the `RecordedSubmission.ids`, or "" for a student without work."""
     digest: str
     student: str
     """A key of the student if the row has no work, or shares it with a team. Otherwise the work says it all."""
@@ -69,19 +69,19 @@ class Subject(NamedTuple):
 class HandMark(NamedTuple):
     """A change that the teacher has made to a score."""
 
-    subject: Subject
+    subject: RowKey
     score: float | None
     """None if the cell was emptied."""
     out_of: float
     time: int
-    """The `Record.time` of the run that found it."""
+    """The `ClassRecord.time` of the run that found it."""
 
 
 class WrittenRow(NamedTuple):
     """A row of a CSV file, as it was written or last read."""
 
     cells: tuple[str, ...]
-    subject: Subject | None = None
+    subject: RowKey | None = None
     """None for the header and the points."""
     has_student: bool = False
 
@@ -100,34 +100,34 @@ class Output:
 
 
 @dataclass(frozen=True)
-class Record:
+class ClassRecord:
     """All that is known about the marks of one class in one suite."""
 
     suite: SuiteStamp
     time: int = 0
     """When the latest run took place, in nanoseconds. It never goes backwards."""
-    works: tuple[Work, ...] = ()
+    works: tuple[RecordedSubmission, ...] = ()
     hand_marks: tuple[HandMark, ...] = ()
     """Oldest first. The last one that applies to a row counts."""
     outputs: tuple[Output, ...] = ()
-    entered: dict[str, Entered] = field(default_factory=dict)
+    entered: dict[str, EnteredGrade] = field(default_factory=dict)
 
     def output(self, path: Path) -> Output | None:
         """Return what is known about an output, by its real path."""
         return next((output for output in self.outputs if output.path == path), None)
 
-    def with_output(self, output: Output) -> Record:
+    def with_output(self, output: Output) -> ClassRecord:
         """Add an output, or replace the one with its path."""
         return replace(self, outputs=(*(other for other in self.outputs if other.path != output.path), output))
 
-    def with_suite(self, suite: SuiteStamp) -> Record:
+    def with_suite(self, suite: SuiteStamp) -> ClassRecord:
         """Change to the given tests. If they were edited, the results of the earlier version no longer count."""
         if suite.digest == self.suite.digest:
             return replace(self, suite=suite)
         works = (replace(work, result=OUTDATED, kept=None) if work.judged else work for work in self.works)
         return replace(self, suite=suite, works=tuple(works))
 
-    def with_works(self, works: Sequence[Work], given: Collection[Path] = ()) -> Record:
+    def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path] = ()) -> ClassRecord:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
         predecessors = _predecessors(self.works, works, given)
         added = [
@@ -149,7 +149,7 @@ class Record:
             merged.sort(key=_position)
         return replace(self, works=tuple(merged))
 
-    def joined(self, older: Record) -> Record:
+    def joined(self, older: ClassRecord) -> ClassRecord:
         """Combine this record with one of other outputs, for the same tests. The later of two results counts."""
         record = replace(self, works=())
         works = older.works + self.works
@@ -161,12 +161,12 @@ class Record:
         return replace(record, hand_marks=tuple(hand_marks), outputs=outputs, entered=older.entered | self.entered)
 
 
-def is_gone(work: Work, given: Collection[Path]) -> bool:
+def is_gone(work: RecordedSubmission, given: Collection[Path]) -> bool:
     """Check whether a work, which this run hasn't found at the paths *given*, is no longer where it was."""
     return work.source.path in given or not os.path.lexists(work.source.path)
 
 
-def _succeed(earlier: Work, work: Work) -> Work:
+def _succeed(earlier: RecordedSubmission, work: RecordedSubmission) -> RecordedSubmission:
     """Replace a work. If its path is the same, the class list may still refer to it as it did before."""
     old, new = earlier.source, work.source
     if old.path == new.path:
@@ -175,18 +175,20 @@ def _succeed(earlier: Work, work: Work) -> Work:
     return work.after(earlier)
 
 
-def _was_misread(work: Work, around: Collection[Path]) -> bool:
+def _was_misread(work: RecordedSubmission, around: Collection[Path]) -> bool:
     """Check for a folder of submissions, or a damaged download, that was taken for one student's work."""
     has_mark = work.judged or work.result == OUTDATED
     return work.source.path in around and not work.source.account and not has_mark
 
 
-def _position(work: Work) -> str:
+def _position(work: RecordedSubmission) -> str:
     source = work.source
     return f"{source.path}/{source.account.name}_{source.account.id}" if source.account else str(source.path)
 
 
-def _predecessors(earlier: Sequence[Work], works: Sequence[Work], given: Collection[Path]) -> list[int | None]:
+def _predecessors(
+    earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission], given: Collection[Path]
+) -> list[int | None]:
     """Return the index of the earlier version of each work, if there is one."""
     unused = {_address(work.source): at for at, work in enumerate(earlier)}
     found = [unused.pop(_address(work.source), None) for work in works]
@@ -207,13 +209,13 @@ def _predecessors(earlier: Sequence[Work], works: Sequence[Work], given: Collect
     return found
 
 
-def _address(source: Source) -> Hashable:
+def _address(source: SubmissionSource) -> Hashable:
     if account := source.account:
         return account.platform, account.id, account.name
     return os.path.realpath(source.path.parent), source.path.name
 
 
-def _traces(work: Work, names: Sequence[str]) -> Iterator[Hashable]:
+def _traces(work: RecordedSubmission, names: Sequence[str]) -> Iterator[Hashable]:
     """Yield the signs by which a work with one of these *names* is recognised after its address has changed."""
     path, account = work.source.path, work.source.account
     if account and account.id:  # A name was corrected. On Moodle, a group may have a participant's number.

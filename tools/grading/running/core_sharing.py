@@ -70,7 +70,7 @@ class QuietWatch:
 
 
 @dataclass
-class _Run:
+class _RunningJob:
     job: Job
     is_repeat: bool
     quiet_since: float | None = None
@@ -80,12 +80,12 @@ class _Run:
     """Whether there were ever more active runs than cores."""
 
 
-class Schedule:
+class CoreSchedule:
     """The pool's side: decides when another run may start, and which results count. Runs are keyed by their worker."""
 
     def __init__(self, shares: bool) -> None:
         self.cores = 1
-        self.running: dict[int, _Run] = {}
+        self.running: dict[int, _RunningJob] = {}
         self.repeats: list[Job] = []
         self._shares = shares
         self._hanging: set[object] = set()  # programs whose latest run timed out quietly
@@ -118,7 +118,7 @@ class Schedule:
 
     def start(self, worker: int, job: Job, is_repeat: bool) -> None:
         """Record a new run."""
-        self.running[worker] = _Run(job, is_repeat)
+        self.running[worker] = _RunningJob(job, is_repeat)
         self._note_load()
 
     def set_quiet(self, worker: int, is_quiet: bool) -> None:
@@ -144,7 +144,7 @@ class Schedule:
         self.repeats.append(run.job)
         return None
 
-    def _is_idle(self, run: _Run) -> bool:
+    def _is_idle(self, run: _RunningJob) -> bool:
         program = _program_of(run.job)
         if run.quiet_since is None or program in self._waking:
             return False

@@ -29,7 +29,7 @@ from base.environment import ROOT
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
 from tools.grading.running import folders
-from tools.grading.running.core_sharing import QuietWatch, Schedule
+from tools.grading.running.core_sharing import CoreSchedule, QuietWatch
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage
 from tools.grading.running.isolation import become_subreaper, die_with_parent
 from tools.grading.running.process_tree import kill_descendants
@@ -65,7 +65,7 @@ serve(int(fd), int(parent), temporary)
 """
 
 
-class _Worker(NamedTuple):
+class _WorkerProcess(NamedTuple):
     process: subprocess.Popen[bytes]
     stream: io.BufferedRWPair
 
@@ -106,7 +106,7 @@ class Workers:
         self._is_automatic = number is None
         self._cleanup = ExitStack()
         self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit, self.folder)
-        self._workers: dict[int, _Worker] = {}  # by socket descriptor
+        self._workers: dict[int, _WorkerProcess] = {}  # by socket descriptor
         self._shared: set[str] = set()
         self._read_only: set[str] = set()
         self._shortage = ""  # why programs no longer run in parallel
@@ -160,7 +160,7 @@ class Workers:
             yield from self._run(chain(postponed, waiting))
 
     def _run(self, waiting: Iterator[Job]) -> Iterator[tuple[Job, RunResult]]:
-        schedule = Schedule(shares=self._number > 1 or (self._is_automatic and not self._shortage))
+        schedule = CoreSchedule(shares=self._number > 1 or (self._is_automatic and not self._shortage))
         idle = list(self._workers)
         done: list[tuple[Job, RunResult]] = []
         poller = select.poll()
@@ -253,7 +253,7 @@ class Workers:
             with _stop_signals_blocked():  # until the worker has its own handlers
                 process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
             fd = ours.fileno()
-            self._workers[fd] = _Worker(process, ours.makefile("rwb"))
+            self._workers[fd] = _WorkerProcess(process, ours.makefile("rwb"))
         self._workers[fd].send(self._config)
         return fd
 

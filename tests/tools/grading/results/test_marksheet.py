@@ -17,8 +17,8 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.record import Record, stamp_of
-from tools.grading.results.works import Result, Runs, Work
+from tools.grading.results.record import ClassRecord, stamp_of
+from tools.grading.results.recorded_submission import RecordedResult, RecordedRuns, RecordedSubmission
 
 PEOPLE = {  # with their spelling in a Canvas download
     "Ann Lee": "annlee",
@@ -99,10 +99,10 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     works = []
     for source, submission in find_sources([folder / "download"], folder):
         correct_lines = int((submission.origin / "master.py").read_text())
-        runs = Runs((Mark(False, correct_lines, LINES),), 0, ())
-        works.append(Work(source, ids=(str(correct_lines),), result=Result((runs,))))
+        runs = RecordedRuns((Mark(False, correct_lines, LINES),), 0, ())
+        works.append(RecordedSubmission(source, ids=(str(correct_lines),), result=RecordedResult((runs,))))
     sheet, gradebook = (
-        Marksheet(Record(stamp_of(folder, [], []), 0, tuple(works)), [case()], roster),
+        Marksheet(ClassRecord(stamp_of(folder, [], []), 0, tuple(works)), [case()], roster),
         Gradebook(roster, 1),
     )
     sheet.settle(gradebook)

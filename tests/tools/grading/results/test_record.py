@@ -32,12 +32,12 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
-from tools.grading.results.course import Course
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.outputs import Outputs
+from tools.grading.results.grading_run import GradingRun
+from tools.grading.results.outputs import GradeOutputs
 from tools.grading.results.record import stamp_of
+from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.scoring import CaseResult, result_of
-from tools.grading.results.works import Result, result_to_record
 from tools.grading.running.program import RunResult
 
 IDS = {"ann": 101, "bob": 102, "cy": 103, "dan": 104}
@@ -59,7 +59,7 @@ class Killed(BaseException):
     """Stands for SIGKILL."""
 
 
-def judge(submission: Submission, test: Case) -> Result:
+def judge(submission: Submission, test: Case) -> RecordedResult:
     """Mark a file that says whose it is and how good. Extra answers cost points, and need no diagram."""
     owner, quality, _ = (submission.origin / "master").read_text().split()
     submission, tests = replace(submission, built=owner), []
@@ -80,7 +80,9 @@ def run(
     files = {form: str(top / path) for form, path in OUTPUTS.items() if form in forms}
     pages = top / "pages" if "tap" in forms else None
     paths = [Path(os.path.relpath(path)) for path in paths]
-    course = Course(Outputs(files, pages, stamp_of(top / "tests", [], [test]), paths, None, []), [test], students)
+    course = GradingRun(
+        GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), paths, None, []), [test], students
+    )
     with tempfile.TemporaryDirectory() as scratch:
         sheet, due = course.plan(find_sources(paths, Path(scratch), course.sources()))
         course.check(sheet)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from support.grades import require_namespaces
 
-from tools.grading.running.core_sharing import Schedule
+from tools.grading.running.core_sharing import CoreSchedule
 from tools.grading.running.process_tree import available_memory_share
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -24,9 +24,9 @@ def job(code: str, seconds: float = 10) -> Job:
     return Job(code, ("/bin/sh", "-c", code), None, None, Input(()), Limits(seconds))
 
 
-def after_a_hang(runs: int, shares: bool = True) -> Schedule:
+def after_a_hang(runs: int, shares: bool = True) -> CoreSchedule:
     """Return the schedule of one core, with quiet runs of a program that has just hung."""
-    schedule = Schedule(shares)
+    schedule = CoreSchedule(shares)
     for worker in range(-1, runs):
         assert schedule.has_room()
         schedule.start(worker, job("hangs"), is_repeat=False)
@@ -73,7 +73,7 @@ def test_repeat_has_its_own_core() -> None:
 
 
 def test_busy_loop_goes_last() -> None:
-    schedule, waiting = Schedule(shares=True), iter(map(job, ["spins", "spins", "spins", "correct"]))
+    schedule, waiting = CoreSchedule(shares=True), iter(map(job, ["spins", "spins", "spins", "correct"]))
     order = []
     while next_job := schedule.next_job(waiting):
         order.append(next_job.token)

@@ -9,34 +9,34 @@ from itertools import compress
 from pathlib import Path
 
 from control.output_paths import OutputError
-from tools.grading.intake.downloads import Source, names_of
+from tools.grading.intake.downloads import SubmissionSource, names_of
 from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.roster import Roster
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import Outputs, Reading
+from tools.grading.results.outputs import EditedRecord, GradeOutputs
 from tools.grading.results.record import is_gone
-from tools.grading.results.works import Result, Work, identify
+from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, identify
 
 
-class Course:
+class GradingRun:
     """The steps of a run, in the order of these methods. Only `finish` changes a file."""
 
-    def __init__(self, outputs: Outputs, cases: Sequence[Case], roster: Roster | None) -> None:
+    def __init__(self, outputs: GradeOutputs, cases: Sequence[Case], roster: Roster | None) -> None:
         """Read the record. Raises OutputError."""
         self._outputs, self._cases, self._roster = outputs, cases, roster
         self._given = {Path(os.path.abspath(path)) for path in outputs.submissions}
         self._reading = outputs.read(len(cases))
-        self._works: list[Work] = []  # what this run was given
+        self._works: list[RecordedSubmission] = []  # what this run was given
         self._due: list[int] = []  # their indexes, in the order in which they are graded
         self.forgotten: list[str] = []
         """The names of the submissions that the teacher has removed."""
         for refusal in self._reading.refusals.values():
             raise OutputError(refusal)
 
-    def sources(self) -> list[Source]:
+    def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found."""
         return [work.source for work in self._reading.record.works]
 
@@ -45,7 +45,7 @@ class Course:
         earlier = {source.path for source in self.sources() if os.path.exists(source.path)}
         return [*self._outputs.private_files(self._reading.record), *earlier]
 
-    def plan(self, found: Sequence[tuple[Source, Submission]]) -> tuple[Marksheet, list[Submission]]:
+    def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
         """Return the sheet with this run's work still ungraded, and the submissions that are `due` there."""
         self._works = [identify(source, submission, self._outputs.is_result) for source, submission in found]
         sheet = self._sheet(self._reading)
@@ -70,7 +70,7 @@ class Course:
 
     def finish(
         self,
-        results: Mapping[int, Result],
+        results: Mapping[int, RecordedResult],
         gradebook: Gradebook | None,
         is_own_upload: bool,
         progress: Callable[[str], None],
@@ -91,7 +91,7 @@ class Course:
             errors = self._outputs.write_files(sheet, gradebook.to_text() if gradebook else "", refusals, progress)
         return sheet, [*refusals.values(), *errors]
 
-    def _sheet(self, reading: Reading) -> Marksheet:
+    def _sheet(self, reading: EditedRecord) -> Marksheet:
         """Add this run's work to a record, and remove the work whose files and row were both deleted."""
         record, now = reading.record.with_suite(self._outputs.suite), reading.record.time
         record = record.with_works([replace(work, time=now, since=now) for work in self._works], self._given)

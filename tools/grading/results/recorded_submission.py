@@ -1,6 +1,6 @@
 """A submission as the record keeps it: where it came from, what it held, and what grading it has found.
 
-The fields of these classes are stored data (record_files.py).
+The fields of these classes are stored data (record_file.py).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.grading.intake.downloads import Source
+from tools.grading.intake.downloads import SubmissionSource
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
@@ -27,7 +27,7 @@ _NOT_WORK = ("__pycache__", "__macosx", ".git", ".ds_store", "desktop.ini", "thu
 """What may change when the teacher only looks at a submission, or tries it."""
 
 
-class Runs(NamedTuple):
+class RecordedRuns(NamedTuple):
     """The runs of one test."""
 
     marks: tuple[Mark, ...]
@@ -37,10 +37,10 @@ class Runs(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Result:
+class RecordedResult:
     """What grading has found. It has either the runs of all tests or a problem."""
 
-    tests: tuple[Runs, ...] = ()
+    tests: tuple[RecordedRuns, ...] = ()
     problem: str = ""
     fault: Fault = Fault.REVIEW
     notes: tuple[str, ...] = ()
@@ -64,25 +64,27 @@ class Result:
         )
 
 
-def in_doubt(problem: str) -> Result:
+def in_doubt(problem: str) -> RecordedResult:
     """Return a result without a mark, for a reason that concerns only the teacher."""
-    return Result(problem=problem, advice=(problem,))
+    return RecordedResult(problem=problem, advice=(problem,))
 
 
 UNFINISHED = in_doubt("the run was stopped before it was graded")
 
 
-def result_to_record(submission: Submission, graded: SubmissionResult) -> Result:
+def result_to_record(submission: Submission, graded: SubmissionResult) -> RecordedResult:
     """Reduce what a run has found to what is recorded. Points that are in doubt are left out."""
     found = tuple(concerns(submission, graded.cases))
-    result = Result((), graded.problem, submission.fault, graded.notes, graded.advice, graded.built, found)
+    result = RecordedResult((), graded.problem, submission.fault, graded.notes, graded.advice, graded.built, found)
     if graded.problem:
         return result if graded.problem == submission.problem else replace(result, fault=Fault.SETUP)
     if reason := doubt(submission, graded.cases):
         advice = result.advice if reason.startswith(NO_ANSWER) else (*result.advice, reason)
         found += (f"the tests alone would give {graded.score:g} points",) * bool(graded.score)
         return replace(result, problem=reason, fault=Fault.REVIEW, advice=advice, concerns=found)
-    return replace(result, tests=tuple(Runs(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases))
+    return replace(
+        result, tests=tuple(RecordedRuns(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases)
+    )
 
 
 def _skipped_lines(case: Case) -> tuple[int, ...]:
@@ -102,10 +104,10 @@ def _numbered(case: Case, skipped_lines: tuple[int, ...]) -> Case:
 
 
 @dataclass(frozen=True)
-class Work:
+class RecordedSubmission:
     """The latest version of one submission."""
 
-    source: Source
+    source: SubmissionSource
     digest: str = ""
     """Of its files. If it changes, this is new work."""
     inode: str = ""
@@ -113,19 +115,19 @@ class Work:
     ids: tuple[str, ...] = ()
     """What hand marks refer to. There are several if records were joined."""
     time: int = 0
-    """The `Record.time` of the last run that was given it."""
+    """The `ClassRecord.time` of the last run that was given it."""
     since: int = 0
     """That of the run that first saw this version."""
-    result: Result = UNFINISHED
-    kept: Result | None = None
+    result: RecordedResult = UNFINISHED
+    kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
 
     @property
-    def judged(self) -> Result | None:
+    def judged(self) -> RecordedResult | None:
         """The result whose tests give the mark, if any."""
         return self.result if self.result.tests else self.kept
 
-    def after(self, earlier: Work) -> Work:
+    def after(self, earlier: RecordedSubmission) -> RecordedSubmission:
         """Return this work as the successor of an earlier version."""
         is_same = self.digest == earlier.digest
         work = replace(
@@ -136,7 +138,7 @@ class Work:
         return replace(work, kept=None if self.result.has_mark else self.kept or earlier.judged)
 
 
-def identify(source: Source, submission: Submission, is_ours: Callable[[Path], bool]) -> Work:
+def identify(source: SubmissionSource, submission: Submission, is_ours: Callable[[Path], bool]) -> RecordedSubmission:
     """Describe a submission that is about to be graded. Results may lie in its folder, and *is_ours* finds them."""
     digest, inode = hashlib.sha256(), ""
     with suppress(OSError):
@@ -153,7 +155,7 @@ def identify(source: Source, submission: Submission, is_ours: Callable[[Path], b
             is_clutter = any(part in _NOT_WORK or part.startswith(("._", ".daadkvs-")) for part in parts)
             if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours(Path(name))):
                 digest.update(os.fsencode(name[len(str(root)) :]) + b"\0" + _digest_of_entry(name, status))
-    return Work(source, digest.hexdigest()[:32], inode)
+    return RecordedSubmission(source, digest.hexdigest()[:32], inode)
 
 
 def _digest_of_entry(path: str, status: os.stat_result) -> bytes:

@@ -6,7 +6,7 @@ above that folder, as `.pages%marks.csv.record`.
 
 A copy lists all outputs that share the record. The newest copy among them counts, and a run replaces them all.
 
-The file is a JSON object with `version` and the fields of `Record` (typed_json.py). Raise `VERSION` for a change that
+The file is a JSON object with `version` and the fields of `ClassRecord` (typed_json.py). Raise `VERSION` for a change that
 an earlier release would misread, and keep reading the earlier versions.
 """
 
@@ -22,7 +22,7 @@ from pathlib import Path
 
 from base.system.output_file import write_file
 from control.output_paths import OutputError
-from tools.grading.results.record import Output, Record, SuiteStamp
+from tools.grading.results.record import ClassRecord, Output, SuiteStamp
 from tools.grading.results.typed_json import from_json, to_json
 
 VERSION = 1
@@ -59,7 +59,7 @@ def _exists(output: Output) -> bool:
     return any(map(has_content, files))
 
 
-def load_record(paths: Collection[Path], suite: SuiteStamp, cases: int) -> Record:
+def load_record(paths: Collection[Path], suite: SuiteStamp, cases: int) -> ClassRecord:
     """Return the record of the outputs with these real paths, ready for a new run. Raises OutputError.
 
     It still has the suite that it was made with, which may be an earlier version of *suite* with its number of *cases*.
@@ -72,7 +72,7 @@ def load_record(paths: Collection[Path], suite: SuiteStamp, cases: int) -> Recor
     linked = {path: record for path in others if (record := read(path)) and any(map(record.output, copies))}
     newest_first = sorted((copies | linked).items(), key=lambda item: -item[1].time)
     if not newest_first:
-        return Record(suite, time.time_ns())
+        return ClassRecord(suite, time.time_ns())
     first, record = newest_first[0]
     for path, older in newest_first[1:]:
         if not record.output(path):
@@ -84,7 +84,7 @@ def load_record(paths: Collection[Path], suite: SuiteStamp, cases: int) -> Recor
     return replace(record, time=max(time.time_ns(), record.time + 1), outputs=tuple(outputs))
 
 
-def _check_suite(path: Path, record: Record, suite: SuiteStamp, cases: int) -> None:
+def _check_suite(path: Path, record: ClassRecord, suite: SuiteStamp, cases: int) -> None:
     if record.suite.digest == suite.digest:
         if any(work.judged and len(work.judged.tests) != cases for work in record.works):
             raise _damaged(copies_of(path)[0])
@@ -95,7 +95,7 @@ def _check_suite(path: Path, record: Record, suite: SuiteStamp, cases: int) -> N
         raise OutputError(f"{os.path.relpath(path)}: it has marks from another suite, {tests}; write to another path")
 
 
-def _read_copy(path: Path) -> Record | None:
+def _read_copy(path: Path) -> ClassRecord | None:
     """Return an output's copy of the record, unless the output was deleted. Raises OutputError."""
     is_left = any(path.glob("*.html")) if os.path.isdir(path) else has_content(path)
     if not is_left or not (copies := copies_of(path)):
@@ -104,7 +104,7 @@ def _read_copy(path: Path) -> Record | None:
     return record if (output := record.output(path)) and _exists(output) else None
 
 
-def read_record(file: Path) -> Record:
+def read_record(file: Path) -> ClassRecord:
     """Read one copy. Raises OutputError."""
     try:
         data = json.loads(file.read_bytes())
@@ -112,7 +112,7 @@ def read_record(file: Path) -> Record:
             raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
         if data["version"] != VERSION or not {"time", "works", "hand_marks", "outputs"} <= data.keys():
             raise ValueError
-        record: Record = from_json(Record, data, file.parent)
+        record: ClassRecord = from_json(ClassRecord, data, file.parent)
     except OSError as error:
         raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
     except (ValueError, TypeError, KeyError, RecursionError) as error:
@@ -124,7 +124,7 @@ def _damaged(file: Path) -> OutputError:
     return OutputError(f"{os.path.relpath(file)}: the record of marks is damaged; restore it, or {START_AFRESH}")
 
 
-def save_record(record: Record, handed_out: Collection[Path]) -> None:
+def save_record(record: ClassRecord, handed_out: Collection[Path]) -> None:
     """Write a copy for each output, and remove those in other places. Raises OSError."""
 
     @cache

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from control.output_paths import OutputError
 from tools.grading.intake.roster import RosterError, Table, read_table
 from tools.grading.results.record import HandMark, Output, WrittenRow
-from tools.grading.results.record_files import START_AFRESH
+from tools.grading.results.record_file import START_AFRESH
 
 _TITLE, _SCORE = 0, 1
 """Columns of the file as it is written."""
@@ -25,7 +25,7 @@ _TITLE, _SCORE = 0, 1
 _NUMBER = re.compile(r"([0-9]{1,9}([.,][0-9]*)?|[.,][0-9]+)([eE]-[0-9]+)?")
 
 
-class Edits(NamedTuple):
+class CsvEdits(NamedTuple):
     """The changes in one file."""
 
     hand_marks: list[HandMark]
@@ -47,7 +47,7 @@ def read_marks_table(path: Path) -> Table | None:
         raise OutputError(str(error)) from error
 
 
-def read_edits(output: Output, time: int) -> Edits:
+def read_edits(output: Output, time: int) -> CsvEdits:
     """Compare a CSV file with what was written, for a run at this *time*. Raises OutputError."""
     found, complaint = [], "it no longer has the columns submission and score"
     table = read_marks_table(output.path)
@@ -63,7 +63,7 @@ def read_edits(output: Output, time: int) -> Edits:
     return min(found, key=lambda edits: len(edits.hand_marks) + len(edits.deleted))
 
 
-def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> Edits:
+def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> CsvEdits:
     header, points = written[0].cells, written[1].cells
     rows, hand_marks, present = [*written], [], set()
     for at, cells in _pair_rows(table, written):
@@ -80,7 +80,7 @@ def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> Edits:
             elif cell and column != _TITLE and _in_ascii(cell) != _in_ascii(old):
                 raise _ChangeError(f"in the row of {title}, {header[column]} was changed from {old!r} to {cell!r}")
     missing = (row for at, row in enumerate(written) if at not in present and not row.has_student)
-    return Edits(hand_marks, {row.subject.work for row in missing if row.subject}, tuple(rows))
+    return CsvEdits(hand_marks, {row.subject.work for row in missing if row.subject}, tuple(rows))
 
 
 def _pair_rows(table: Table, written: Sequence[WrittenRow]) -> Iterator[tuple[int, dict[int, str]]]:
