@@ -29,7 +29,7 @@ import re
 import shlex
 import signal
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -42,7 +42,7 @@ from control.own_outputs import users_files
 from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
-from tools.grading.intake.roster import Roster, RosterError, read_roster
+from tools.grading.intake.roster import RosterError, read_roster
 from tools.grading.intake.submissions import (
     Fault,
     Submission,
@@ -64,10 +64,11 @@ from tools.grading.judging.suite import (
 )
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.grading_run import GradingRun
+from tools.grading.results.grading_run import GradingRun, check_csv_place
 from tools.grading.results.marksheet import Marksheet, errors_of
-from tools.grading.results.outputs import GradeOutputs
+from tools.grading.results.outputs import GradeOutputs, is_file_path
 from tools.grading.results.record import stamp_of
+from tools.grading.results.record_file import locked
 from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import FORMATS, text
 from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
@@ -90,10 +91,14 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Return the exit status: 0 if everything was graded, 1 for a score below --fail-under, 2 for a problem."""
     parser = _parser(program)
     options = parser.parse_args(argv)
-    if options.gradebook and not (options.roster and options.submissions):
+    options.is_class = bool(options.submissions or options.forget)
+    if options.gradebook and not (options.roster and options.is_class):
         parser.error("--gradebook needs --class and --submissions")
     if options.gradebook and options.only:
         parser.error("--gradebook needs the whole suite, so it can't be used with --only")
+    for option in ("gradebook", "forget"):
+        if getattr(options, option) and not is_file_path(options.csv):
+            parser.error(f"--{option} needs --csv FILE, which keeps the marks of all runs")
     if options.column and not options.gradebook:
         parser.error("--column needs --gradebook")
     if options.roster:
@@ -123,42 +128,46 @@ def _run(options: argparse.Namespace) -> int:
     if missing := [path for path in options.submissions if not os.path.lexists(path)]:
         return _fail("\n".join(f"{path}: no such submission" for path in missing))
     options.python = options.python and choose_python(options.python)
-    roster = read_roster(options.roster) if options.roster else None
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
     _check_outputs(options, suite)
     _report("error", suite.problems)
     _report("warning", suite.warnings)
-    if not options.submissions and not options.master:
+    if not options.is_class and not options.master:
         return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
     if options.gradebook and suite.problems:
         return _fail("--gradebook needs the whole suite; correct the errors above")
-    return _grade_and_write(options, suite, roster)
-
-
-def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster | None) -> int:
-    """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
-    gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
     stamp = stamp_of(options.tests, options.only, suite.cases)
-    outputs = GradeOutputs(files, options.feedback, stamp, options.submissions, options.roster, suite.problems)
-    course = GradingRun(outputs, suite.cases, roster if options.submissions else None)
+    outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, options.roster, suite.problems)
+    if outputs.csv:
+        check_csv_place(outputs.csv, [options.tests, *options.submissions])
+    waiting = [f"{options.csv}: waiting for another run that writes to it"]
+    with locked(outputs.csv, lambda: _report("note", waiting)) if outputs.csv else nullcontext():
+        return _grade_and_write(options, suite, outputs)
+
+
+def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOutputs) -> int:
+    """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
+    roster = read_roster(options.roster) if options.roster else None
+    gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
+    run = GradingRun(outputs, suite.cases, roster if options.is_class else None, options.submissions, options.forget)
     is_own_upload = bool(roster and not users_files([Path(os.path.realpath(roster.path))]))
 
-    isolate, hidden = not options.no_namespaces, [*_confidential_paths(options, suite), *course.private_paths()]
+    isolate, hidden = not options.no_namespaces, [*_confidential_paths(options, suite), *run.private_paths()]
     stopped: BaseException | None = None
     with Workers(options.jobs, isolate, options.user, "tools.cli.forked_masters", hidden) as workers:
         if options.submissions and isolate:
             workers.require_namespaces()
-        if options.submissions:
-            found = find_sources(options.submissions, workers.folder, course.sources())
+        if options.is_class:
+            found = find_sources(options.submissions, workers.folder, run.sources())
         else:
             found = [(SubmissionSource(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
-        sheet, due = course.plan(found)
+        sheet, due = run.plan(found)
         # A page that can't be written must not cost the marks, and is reported after them.
-        pages = outputs.page_paths(sheet)
+        pages = map(outputs.shown, outputs.planned_pages(sheet).values())
         _check_outputs(options, suite, [page for page in pages if can_write(page, options.feedback)])
-        course.check(sheet)
+        run.check(sheet)
         submissions = _prepare_class(options, suite, workers, sheet, due) if options.submissions else due
         ungraded = _errors(submissions, [(one.problem, one.fault) for one in submissions], workers.folder)
         _report("error", ungraded)
@@ -176,12 +185,13 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, roster: Roster |
     finished = [submissions[at] for at in sorted(results)]
     errors = _errors(finished, [(one.problem, one.fault) for _, one in sorted(results.items())], workers.folder)
     _report("error", (error for error in errors if error not in ungraded))
-    sheet, write_errors = course.finish(results, gradebook, is_own_upload, show_progress)
+    sheet, write_errors = run.finish(results, gradebook, is_own_upload, show_progress)
     signals.install(signals.stop)
     write_errors += outputs.write_streams(sheet, gradebook.to_text() if gradebook else "")
     _report("error", write_errors)
     if not isinstance(stopped, Exception):
-        _print_closing_notes(options, suite, sheet, gradebook, workers.notes, course.forgotten)
+        attention = sheet.attention(run.current_digest, not (_prints_text(options) and options.is_class))
+        _print_closing_notes(options, suite, gradebook, workers.notes, attention)
     if stopped:
         raise stopped
     if suite.problems or errors or write_errors:
@@ -288,12 +298,7 @@ def _grade(
 
 
 def _print_closing_notes(
-    options: argparse.Namespace,
-    suite: Suite,
-    sheet: Marksheet,
-    gradebook: Gradebook | None,
-    notes: Sequence[str],
-    forgotten: Sequence[str],
+    options: argparse.Namespace, suite: Suite, gradebook: Gradebook | None, notes: Sequence[str], doubts: Iterable[str]
 ) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
@@ -304,11 +309,9 @@ def _print_closing_notes(
         lines += [
             f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date."
         ]
+        lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
-    attention = [*map(describe_unused_output, suite.unused_outputs)]
-    attention += sheet.attention(without_errors=quiet or not options.submissions)
-    attention += (f"{name}: its files and its row were deleted, so its result was too" for name in forgotten)
-    if attention:
+    if attention := [*map(describe_unused_output, suite.unused_outputs), *doubts]:
         lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
     for line in lines:
         print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)
@@ -384,6 +387,14 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
         "a Canvas gradebook or a Moodle grading worksheet",
     )
     add(
+        "--forget",
+        nargs="+",
+        action="extend",
+        default=[],
+        metavar="NAME",
+        help="remove these submissions from the record of --csv",
+    )
+    add(
         "--python",
         metavar="PYTHON",
         help="run Python submissions with this interpreter and its packages (default: those of Daadkvs)",
@@ -428,8 +439,8 @@ def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
 def _add_output_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group(
         "results",
-        "A record beside these outputs keeps the results of earlier runs, and the scores that you change in the CSV. "
-        "A FILE of - replaces the text on standard output.",
+        "A record beside the file of --csv keeps the results of earlier runs, and the scores that you change there. "
+        "Any other run remembers nothing. A FILE of - replaces the text on standard output.",
     ).add_argument
     for form, description in FORMATS.items():
         add(f"--{form}", metavar="FILE", help=description)
@@ -437,7 +448,7 @@ def _add_output_options(parser: argparse.ArgumentParser) -> None:
         "--gradebook",
         type=Path,
         metavar="CSV",
-        help="write a copy of the Canvas or Moodle --class file with the grades filled in, ready to upload",
+        help="write a copy of the Canvas or Moodle --class file with the grades filled in, to upload; needs --csv",
     )
     add("--column", metavar="ASSIGNMENT", help="the title or id of the Canvas assignment that --gradebook fills in")
     add("--feedback", type=Path, metavar="DIR", help="write an HTML feedback page for each student")

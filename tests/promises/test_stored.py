@@ -14,18 +14,23 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 | 0546e5c | only a data directory with a discard record                                         |
 | 7d960e3 | everything as release 0.7.23 wrote it                                               |
 
-stored/record-N/ is a course that `daadkvs grade` left with a record of version N.
+stored/record-N/ is a course that `daadkvs grade` left with a record of version N. stored/make_records.sh
+describes the courses in stored/record-1-places/.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import is_dataclass
+from enum import EnumType
 from pathlib import Path
+from typing import get_args, get_type_hints
 
 import pytest
 from support import forking
@@ -34,6 +39,7 @@ from support.grades import grade
 from daadkvs import Run
 from scripts.dev import driver
 from scripts.dev.driver import ROOT
+from tools.grading.results.record import ClassRecord
 
 HERE = Path(__file__).resolve().parent
 
@@ -279,3 +285,85 @@ def test_record_of_marks(tmp_path: Path) -> None:
     wrong = [(one["line"], one["expected"], one["came"]) for test in results[1]["tests"] for one in test["differences"]]
     assert wrong == [(5, [], "a:ERR_KEY"), (4, ["a:b"], "a:ERR_KEY")]
     assert all(text in (course / "pages" / "Bob.html").read_text() for text in ("Read Your Writes", "<svg"))
+
+
+@pytest.fixture
+def courses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Copy the courses in which release 0.9.0 put its records in unusual places."""
+    pytest.importorskip("chardet")
+    monkeypatch.chdir(shutil.copytree(HERE / "stored" / "record-1-places", tmp_path / "courses"))
+    return Path.cwd()
+
+
+def grade_ann(options: str) -> subprocess.CompletedProcess[str]:
+    return grade(Path("tests").absolute(), "--submissions", "in/ann", *options.split())
+
+
+def marks_in(csv: str) -> dict[str, float]:
+    rows = [line.split(",") for line in Path(csv).read_text().splitlines()[2:]]
+    return {row[0]: float(row[1]) for row in rows}
+
+
+def records() -> list[str]:
+    return [str(path) for path in Path().rglob("*.record")]
+
+
+@pytest.mark.long
+def test_record_above_the_pages(courses: Path) -> None:
+    os.chdir(courses / "among-pages")
+    assert "--csv out/marks.csv" in grade_ann("--class class.csv --csv other.csv --feedback out").stderr
+    for _ in range(2):
+        assert grade_ann("--class class.csv --csv out/marks.csv --feedback out").returncode == 0
+        assert marks_in("out/marks.csv") == {"Ann": 4, "Bob": 1.5, "Cy": 0.5, "Jo": 2.5, "Max": 4, "Eve": 3}
+    assert records() == ["out/.marks.csv.record"] and "0.5 of 4" in Path("out/Cy.html").read_text()
+    assert "from a record" in grade_ann("--tap marks.tap").stderr
+    assert grade_ann("--csv out/marks.csv --tap marks.tap").returncode == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("output", ["--gradebook upload.csv", "--gradebook new.csv --tap in/ann/marks.tap"])
+def test_record_without_a_csv(courses: Path, output: str) -> None:
+    os.chdir(courses / "without-csv")
+    assert "from a record" in grade_ann("--tap in/ann/marks.tap").stderr
+    done = grade_ann(f"--class export.csv --csv marks.csv {output}")
+    assert "Bob: its grade was changed to 3.00" in done.stdout, done.stderr
+    assert (marks_in("marks.csv"), records()) == ({"Ann": 4, "Bob": 2}, [".marks.csv.record"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("folder", [".", "moved"])
+def test_joined_records(courses: Path, folder: str) -> None:
+    os.chdir(courses / "joined")
+    os.mkdir("moved")
+    for name in ("marks.csv", ".marks.csv.record"):
+        os.rename(name, f"{folder}/{name}")
+    Path("in/ann/notes").touch()
+    assert "gone" not in grade_ann(f"--csv {folder}/marks.csv").stdout
+    assert marks_in(f"{folder}/marks.csv") == {"ann": 1, "bob": 2}
+
+
+@pytest.mark.long
+def test_record_above_the_tests(courses: Path) -> None:
+    os.chdir(courses / "in-tests")
+    assert "rename .tests%marks.csv.record to .marks.csv.record" in grade_ann("--csv tests/marks.csv").stderr
+    os.rename("tests/marks.csv", "marks.csv")
+    os.rename(".tests%marks.csv.record", ".marks.csv.record")
+    assert (grade_ann("--csv marks.csv").returncode, marks_in("marks.csv")) == (0, {"ann": 4, "bob": 3})
+
+
+def stored_names(kind: object, path: str = "") -> Iterator[str]:
+    """Yield the path of each field and enum member that a value of this type may store."""
+    if isinstance(kind, EnumType):
+        yield from (f"{path}={member.name}" for member in kind)
+    elif is_dataclass(kind) or hasattr(kind, "_fields"):
+        for name, field in get_type_hints(kind).items():
+            yield f"{path}.{name}"
+            yield from stored_names(field, f"{path}.{name}")
+    for argument in get_args(kind):
+        yield from stored_names(argument, path)
+
+
+def test_no_stored_field_is_renamed() -> None:
+    """A record's unknown fields are ignored. So convert a field that you rename, and list each one that you add."""
+    names = {name for name in stored_names(ClassRecord) if not name.startswith(".works.kept.")}  # as .works.result
+    assert names == set((HERE / "stored" / "record-fields.txt").read_text().split())

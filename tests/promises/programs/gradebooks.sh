@@ -15,6 +15,11 @@ grade() {
     daadkvs grade lessons "$@" > log 2>&1
     echo "status $?"
 }
+upload() { # one class, from scratch
+    rm -f worksheet.csv
+    grade "$@" --csv class-marks.csv
+    rm class-marks.csv
+}
 
 cat > canvas.csv <<'END'
 Student,ID,SIS User ID,SIS Login ID,Section,Quiz (70),Store (71),Current Score
@@ -28,11 +33,11 @@ submit canvas/doejo_104_900_master-1.py "$right"
 submit canvas/leeann_LATE_105_901_master.py "$half"
 submit canvas/youngeve_106_902_master.py "$right"
 (cd canvas && python -m zipfile -c ../submissions.zip ./*)
-grade --submissions submissions.zip --class canvas.csv --gradebook upload.csv --column Store
+upload --submissions submissions.zip --class canvas.csv --gradebook upload.csv --column Store
 cat upload.csv
 submit elsewhere/jdoe/master.py "$half"
 submit "elsewhere/Lee, Ann/master.py" "$right"
-grade --submissions elsewhere/* --class canvas.csv --gradebook by-name.csv --column 71
+upload --submissions elsewhere/* --class canvas.csv --gradebook by-name.csv --column 71
 cat by-name.csv
 
 cat > moodle.csv <<'END'
@@ -43,7 +48,7 @@ Participant 13,Max Miller,max@example.com,Submitted for grading,,100.00,-,
 END
 submit "moodle/Jo Doe_11_assignsubmission_file/master.py" "$right"
 submit "moodle/Max Miller_13_assignsubmission_file/master.py" "$half"
-grade --submissions moodle --class moodle.csv --gradebook worksheet.csv
+upload --submissions moodle --class moodle.csv --gradebook worksheet.csv
 cat worksheet.csv
 
 # Names that differ from the class list in punctuation, or are a platform's id.
@@ -57,16 +62,15 @@ END
 submit teams/team-1/master.py "$right"
 submit teams/Team2/master.py "$half"
 submit "teams/A_ Team_7_assignsubmission_file/master.py" "$right"
-grade --submissions teams/team-1 teams/Team2 teams/A* --class teams.csv --gradebook worksheet.csv
+upload --submissions teams/team-1 teams/Team2 teams/A* --class teams.csv --gradebook worksheet.csv
 cat worksheet.csv
 submit ids/104/master.py "$half"
 submit ids/105/master.py "$right"
-grade --submissions ids/* --class canvas.csv --gradebook by-id.csv --column 71
+upload --submissions ids/* --class canvas.csv --gradebook by-id.csv --column 71
 cat by-id.csv
 submit numbers/11/master.py "$half"
 submit numbers/13/master.py "$right"
-rm worksheet.csv
-grade --submissions numbers/* --class moodle.csv --gradebook worksheet.csv
+upload --submissions numbers/* --class moodle.csv --gradebook worksheet.csv
 cat worksheet.csv
 
 submit kvs/master.py "$right"

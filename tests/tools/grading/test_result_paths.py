@@ -40,10 +40,17 @@ def grade_class(folder: Path, *options: str | Path) -> tuple[int, str, str]:
     ],
 )
 def test_refused_before_grading(tmp_path: Path, option: str, path: str, cause: str) -> None:
-    status, stdout, stderr = grade_class(hand_in(tmp_path, FILES), option, tmp_path / path)
+    csv = ["--csv", tmp_path / "marks.csv"] * (option == "--gradebook")
+    status, stdout, stderr = grade_class(hand_in(tmp_path, FILES), option, tmp_path / path, *csv)
     assert (status, stdout) == (2, "")
     assert stderr.startswith(f"error: {tmp_path / path}: ") and cause in stderr
     assert {name: (tmp_path / name).read_text() for name in FILES} == FILES
+
+
+@pytest.mark.parametrize("folder", ["tests", "ann"])
+def test_no_record_where_students_may_get_it(tmp_path: Path, folder: str) -> None:
+    status, stdout, stderr = grade_class(hand_in(tmp_path, FILES), "--csv", tmp_path / folder / "marks.csv")
+    assert (status, stdout) == (2, "") and "would give away hidden tests" in stderr
 
 
 def test_page_replaces_only_a_page(tmp_path: Path) -> None:

@@ -22,12 +22,13 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from base.system.display import listed
 from base.system.text import NotTextError, clean, read_file, split_lines
 
 _MAX_BYTES = 16 << 20
 _MAX_ROWS = 100_000
 _MAX_TITLE_ROWS = 20
-_MAX_EXAMPLE_LENGTH = 60
+_MAX_EXAMPLES, _MAX_EXAMPLE_LENGTH = 10, 60
 
 _UNICODE = ("utf-8", "utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
 """The byte-order mark of UTF-32-LE starts with that of UTF-16-LE, so it must be tried first."""
@@ -104,19 +105,14 @@ class Roster(Table):
     kind: RosterKind
 
     def encoding_doubt(self) -> str:
-        """Ask the teacher to check the encoding, with an example, or return "" for a list in Unicode."""
+        """Ask the teacher to check the encoding, with examples, or return "" for a list in Unicode."""
         if self.encoding not in _CODE_PAGES:
             return ""
         names = [student.name for student in self.students() if not student.name.isascii()]
         cells = names or [cell for row in self.rows for cell in row if not cell.isascii()]
-
-        def distinctiveness(cell: str) -> tuple[bool, int]:  # The Latin code pages agree on many letters.
-            in_western = cell.encode(self.encoding, "replace").decode("cp1252", "replace")
-            return in_western != cell, sum(not character.isascii() for character in set(cell))
-
-        example = max(cells, key=distinctiveness, default="")[:_MAX_EXAMPLE_LENGTH]
+        examples = listed(f"'{cell[:_MAX_EXAMPLE_LENGTH]}'" for cell in islice(dict.fromkeys(cells), _MAX_EXAMPLES))
         assumption = f"it is not in Unicode, so {_CODE_PAGES[self.encoding]} was assumed"
-        return f"{self.path}: {assumption}, which gives '{example}'; if names are wrong, {_ADVICE}"
+        return f"{self.path}: {assumption}, which gives {examples}; if names are wrong, {_ADVICE}"
 
     def students(self) -> Iterator[Student]:
         """Yield the students, skipping blank rows and Canvas's extra header rows."""

@@ -2,12 +2,12 @@
 
 scoring                          runs all tests and adds up the marks
 attention                        what the teacher should check, and which doubts withhold a mark
-record, works                    the record of a class's marks, from which every output is made
-record_file, typed_json         store it beside the outputs
+record, recorded_submission      the record of a class's marks, from which every output is made
+record_file, typed_json          store it beside the CSV file; record_version_1 converts those of release 0.9.0
 latest, marksheet                name and match its work, and give each student a row
-hand_marks                       reads the teacher's changes from the CSV file
+csv_edits, hand_marks            read the teacher's scores from the CSV file, and find their rows
 gradebook                        fills in a Canvas or Moodle export
-course                           takes one run through these steps
+grading_run                      takes one run through these steps
 outputs                          writes the results, unless that would destroy something
 reporters, feedback              text, JSON, CSV and CI formats; a student's HTML page
 explain                          explains correct answers from a run of Daadkvs

@@ -1,8 +1,9 @@
 """Finds what the teacher has changed in a CSV file, by comparing it with the rows that the record has of it.
 
-A spreadsheet may sort or drop rows and columns, and change the delimiter, the encoding and the spelling of numbers. A
-changed score is a hand mark. Any other change is refused, because the next run would undo it. That also catches a file
-that was saved from before the last run, whose old scores would otherwise pass for hand marks.
+A spreadsheet may sort or drop rows and columns, change the delimiter and the encoding, and respell or round numbers. A
+changed score is a hand mark. The last column, `problem`, is not compared. Any other change is refused, because the next
+run would undo it. That also catches a file that was saved from before the last run, whose old scores would otherwise
+pass for hand marks.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ import os
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
 
 from control.output_paths import OutputError
 from tools.grading.intake.roster import RosterError, Table, read_table
-from tools.grading.results.record import HandMark, Output, WrittenRow
+from tools.grading.results.record import ClassRecord, HandMark, WrittenRow
 from tools.grading.results.record_file import START_AFRESH
 
 _TITLE, _SCORE = 0, 1
@@ -24,15 +25,8 @@ _TITLE, _SCORE = 0, 1
 
 _NUMBER = re.compile(r"([0-9]{1,9}([.,][0-9]*)?|[.,][0-9]+)([eE]-[0-9]+)?")
 
-
-class CsvEdits(NamedTuple):
-    """The changes in one file."""
-
-    hand_marks: list[HandMark]
-    deleted: set[str]
-    """The works without a student whose rows are gone."""
-    rows: tuple[WrittenRow, ...]
-    """The written rows, with the new scores."""
+_ROUNDING = 0.005 + 1e-9
+"""How far a number moves if it is saved with two decimals."""
 
 
 class _ChangeError(Exception):
@@ -47,40 +41,47 @@ def read_marks_table(path: Path) -> Table | None:
         raise OutputError(str(error)) from error
 
 
-def read_edits(output: Output, time: int) -> CsvEdits:
-    """Compare a CSV file with what was written, for a run at this *time*. Raises OutputError."""
+def with_edits(record: ClassRecord, csv: Path, time: int) -> ClassRecord:
+    """Add the hand marks in a CSV file to its record, for a run at this *time*. Raises OutputError."""
     found, complaint = [], "it no longer has the columns submission and score"
-    table = read_marks_table(output.path)
-    for written in output.tables if table else ():
-        try:
-            assert table
-            found.append(_compare(table, written, time))
-        except _ChangeError as error:
-            complaint = str(error)
+    if table := read_marks_table(csv):
+        for written in record.tables:
+            try:
+                found.append(_compare(table, written, time))
+            except _ChangeError as error:
+                complaint = str(error)
     if not found:
         remedy = f"Only scores may be changed: undo that, or {START_AFRESH}"
-        raise OutputError(f"{os.path.relpath(output.path)}: {complaint}. {remedy}")
-    return min(found, key=lambda edits: len(edits.hand_marks) + len(edits.deleted))
+        raise OutputError(f"{os.path.relpath(csv)}: {complaint}. {remedy}")
+    hand_marks, rows = min(found, key=lambda edits: len(edits[0]))
+    return replace(record, hand_marks=(*record.hand_marks, *hand_marks), tables=(tuple(rows),))
 
 
-def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> CsvEdits:
+def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> tuple[list[HandMark], list[WrittenRow]]:
+    """Return the hand marks in a file, and the *written* rows with those scores. Raises _ChangeError."""
     header, points = written[0].cells, written[1].cells
-    rows, hand_marks, present = [*written], [], set()
+    rows, hand_marks = [*written], []
     for at, cells in _pair_rows(table, written):
         row, title = written[at], written[at].cells[_TITLE]
-        present.add(at)
         for column, cell in cells.items():
             old = row.cells[column]
-            if column == _SCORE and row.subject and _plain(cell) != _plain(old):
+            if column in (_TITLE, len(header) - 1) or _is_same_number(cell, old):
+                continue
+            if column == _SCORE and row.subject:
                 if cell and not _NUMBER.fullmatch(cell):
                     raise _ChangeError(f"the score of {title} is {cell!r}, which is not a number of points")
                 score = round(float(_plain(cell)), 4) if cell else None
                 hand_marks.append(HandMark(row.subject, score, float(points[_SCORE]), time))
                 rows[at] = row._replace(cells=(title, cell, *row.cells[_SCORE + 1 :]))
-            elif cell and column != _TITLE and _in_ascii(cell) != _in_ascii(old):
+            elif cell:
                 raise _ChangeError(f"in the row of {title}, {header[column]} was changed from {old!r} to {cell!r}")
-    missing = (row for at, row in enumerate(written) if at not in present and not row.has_student)
-    return CsvEdits(hand_marks, {row.subject.work for row in missing if row.subject}, tuple(rows))
+    return hand_marks, rows
+
+
+def _is_same_number(cell: str, old: str) -> bool:
+    if _NUMBER.fullmatch(cell) and _NUMBER.fullmatch(old):
+        return abs(float(_plain(cell)) - float(_plain(old))) <= _ROUNDING
+    return _plain(cell) == _plain(old)
 
 
 def _pair_rows(table: Table, written: Sequence[WrittenRow]) -> Iterator[tuple[int, dict[int, str]]]:

@@ -74,7 +74,9 @@ class Gradebook:
         self.entered: dict[str, EnteredGrade] = {}
         """What to remember for the next run, by assignment and student."""
         self.replaced: dict[Student, str] = {}
-        """A sentence for each grade that was overwritten, other than our own."""
+        """A sentence for each grade that the upload replaces by another."""
+        self.filled: dict[Student, str] = {}
+        """The grade for each cell that was empty."""
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
         self._decimal_point = (number and number["point"]) or "."
         self.maximum = _value(number) if number else Decimal(0)
@@ -126,8 +128,10 @@ class Gradebook:
                 return f"its grade was changed to {cell or 'nothing'} after the mark of {score:g} was entered"
             if cell and not is_current:
                 return f"its grade of {cell} may be newer than the mark of {score:g}; grade it again to replace that"
-            if cell:
-                self.replaced[student] = f"the gradebook had {cell}, which was replaced by {self._format(grade)}"
+        if not cell:
+            self.filled[student] = self._format(grade)
+        elif old != new:
+            self.replaced[student] = f"the gradebook had {cell}, which was replaced by {self._format(grade)}"
         exported = last.exported if last and self._is_own_upload else old
         self.entered[key] = EnteredGrade(score, tuple(dict.fromkeys((*older, old, new))), exported)
         self._set(student, cell if is_missing and old == new else self._format(grade))

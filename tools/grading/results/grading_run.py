@@ -1,54 +1,103 @@
-"""Takes one run from the record that it finds to the one that it leaves."""
+"""Loads the record, adds a run's results, and saves it. A run without `--csv FILE` starts from an empty record."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from itertools import compress
 from pathlib import Path
 
 from control.output_paths import OutputError
-from tools.grading.intake.downloads import SubmissionSource, names_of
+from tools.grading.intake.downloads import SubmissionSource
 from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.roster import Roster
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
+from tools.grading.results.csv_edits import with_edits
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import EditedRecord, GradeOutputs
-from tools.grading.results.record import is_gone
-from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, identify
+from tools.grading.results.outputs import GradeOutputs, is_left, replace_copies_by_stamps
+from tools.grading.results.record import ClassRecord
+from tools.grading.results.record_file import START_AFRESH, damaged, has_content, read_record, record_path
+from tools.grading.results.record_version_1 import is_copy, records_of
+from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
+
+
+def check_csv_place(csv: Path, folders: Collection[Path]) -> None:
+    """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get."""
+    for folder in folders:
+        if Path(os.path.realpath(folder)) in csv.parents:
+            cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
+            old = [
+                f", and rename {os.path.relpath(file)} to {record_path(csv).name} beside it" for file in records_of(csv)
+            ]
+            raise OutputError(f"{os.path.relpath(csv)}: {cause}; put it elsewhere{''.join(old[:1])}")
 
 
 class GradingRun:
-    """The steps of a run, in the order of these methods. Only `finish` changes a file."""
+    """The steps of a run, in the order of these methods. Only `finish` changes a file. Hold the record's lock."""
 
-    def __init__(self, outputs: GradeOutputs, cases: Sequence[Case], roster: Roster | None) -> None:
+    def __init__(
+        self,
+        outputs: GradeOutputs,
+        cases: Sequence[Case],
+        roster: Roster | None,
+        submissions: Collection[Path],
+        forget: Collection[str] = (),
+    ) -> None:
         """Read the record. Raises OutputError."""
         self._outputs, self._cases, self._roster = outputs, cases, roster
-        self._given = {Path(os.path.abspath(path)) for path in outputs.submissions}
-        self._reading = outputs.read(len(cases))
+        self._given = {Path(os.path.abspath(path)) for path in submissions}
+        self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
+        self._time = max(time.time_ns(), self._stored.time + 1)
+        self._forgotten = [*map(self._stored.work_named, forget)]
+        self._result_paths = {*outputs.real_paths.values(), *(file.output for file in self._stored.outputs)}
         self._works: list[RecordedSubmission] = []  # what this run was given
         self._due: list[int] = []  # their indexes, in the order in which they are graded
-        self.forgotten: list[str] = []
-        """The names of the submissions that the teacher has removed."""
-        for refusal in self._reading.refusals.values():
-            raise OutputError(refusal)
+
+    def _load(self, csv: Path) -> ClassRecord:
+        """Read the record of the CSV file, or else the one that release 0.9.0 has left with another output.
+
+        A record counts while its CSV file or one of the named outputs is left, so deleting them starts afresh.
+        """
+        suite, named = self._outputs.suite, [path for path in self._outputs.real_paths.values() if is_left(path)]
+        others = [file for path in named for file in records_of(path)]
+        for file in [*records_of(csv), *others] if named else ():
+            record = read_record(file, csv, suite.folder, self._given)
+            if not has_content(csv) and all(one.output not in named for one in record.outputs):
+                continue
+            if record.suite.digest == suite.digest:
+                if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
+                    raise damaged(file)
+            elif (record.suite.folder, record.suite.only) != (suite.folder, suite.only):
+                only = ["--only", *record.suite.only] if record.suite.only else []
+                tests = " ".join([os.path.relpath(record.suite.folder), *only])
+                raise OutputError(
+                    f"{os.path.relpath(file)}: it has marks from another suite, {tests}; write to other paths"
+                )
+            return record
+        return ClassRecord(suite)
 
     def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found."""
-        return [work.source for work in self._reading.record.works]
+        return [work.source for work in self._stored.works if work not in self._forgotten]
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
-        earlier = {source.path for source in self.sources() if os.path.exists(source.path)}
-        return [*self._outputs.private_files(self._reading.record), *earlier]
+        files = [file for path in self._result_paths for file in (path, *records_of(path), *path.glob("*.html"))]
+        earlier = {work.source.path for work in self._stored.works}
+        return [*filter(os.path.isfile, files), *filter(os.path.exists, earlier)]
 
     def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
-        """Return the sheet with this run's work still ungraded, and the submissions that are `due` there."""
-        self._works = [identify(source, submission, self._outputs.is_result) for source, submission in found]
-        sheet = self._sheet(self._reading)
+        """Return the sheet with this run's work still ungraded, and the submissions that are `due` there.
+
+        Raises OutputError.
+        """
+        self._works = [identify(source, submission, self._result_paths, self._time) for source, submission in found]
+        if given := [work for work in self._forgotten if any(work.address == new.address for new in self._works)]:
+            raise OutputError(f"--forget: {os.path.relpath(given[0].source.path)} is also given with --submissions")
+        sheet = self._sheet(self._edited())
         positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
         due = []
         for index in sheet.due():
@@ -59,13 +108,15 @@ class GradingRun:
 
     def check(self, sheet: Marksheet) -> None:
         """Raise OutputError if writing the planned sheet would destroy anything."""
-        for refusal in self._outputs.refusals(sheet).values():
-            raise OutputError(refusal)
-        earlier = self._reading.record
+        if self._outputs.csv:
+            check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
+        if refusals := [*self._outputs.refusals(sheet).values()]:
+            raise OutputError(refusals[0])
+        earlier = self._stored
         is_edited = earlier.suite.digest != self._outputs.suite.digest
-        if lost := sheet.depends_on({work.ids[0] for work in earlier.works if work.judged and is_edited}):
+        if lost := sheet.depends_on({work.id for work in earlier.works if work.judged and is_edited}):
             cause = f"{os.path.relpath(earlier.suite.folder)}: the tests have changed since the last run"
-            remedy = "add their submissions, or write to other paths"
+            remedy = "add their submissions, --forget them, or write to other paths"
             raise OutputError(f"{cause}, and this one doesn't grade {abbreviate(lost)} again; {remedy}")
 
     def finish(
@@ -77,28 +128,43 @@ class GradingRun:
     ) -> tuple[Marksheet, list[str]]:
         """Add the results of the due submissions, and write the files. Return the final sheet and the errors.
 
-        Grading takes long, so the record and the teacher's changes are read again.
+        Grading takes long, so the teacher's changes are read again.
         """
         for position, result in results.items():
             self._works[self._due[position]] = replace(self._works[self._due[position]], result=result)
-        with self._outputs.locked():
-            reading = self._outputs.read(len(self._cases))
-            sheet = self._sheet(reading)
-            if gradebook:
-                gradebook.recall(sheet.record.entered, is_own_upload)
-            sheet.settle(gradebook)
-            refusals = reading.refusals | self._outputs.refusals(sheet)
-            errors = self._outputs.write_files(sheet, gradebook.to_text() if gradebook else "", refusals, progress)
+        csv, refusals = self._outputs.csv, {}
+        try:
+            sheet = self._sheet(self._edited())
+        except OutputError as error:
+            assert csv
+            sheet, refusals = self._sheet(self._stored), {csv: str(error)}
+        if gradebook:
+            gradebook.recall(sheet.record.entered, is_own_upload)
+            sheet.fill_in(gradebook)
+        refusals |= self._outputs.refusals(sheet)
+        errors = self._outputs.write_files(sheet, gradebook.to_text() if gradebook else "", refusals, progress)
+        if csv and not errors:
+            outputs = {csv, *(one.output for one in self._stored.outputs)}
+            if copies := [file for path in outputs for file in records_of(path) if is_copy(file, self._stored.time)]:
+                errors = replace_copies_by_stamps(self._stored, copies)
         return sheet, [*refusals.values(), *errors]
 
-    def _sheet(self, reading: EditedRecord) -> Marksheet:
-        """Add this run's work to a record, and remove the work whose files and row were both deleted."""
-        record, now = reading.record.with_suite(self._outputs.suite), reading.record.time
-        record = record.with_works([replace(work, time=now, since=now) for work in self._works], self._given)
-        is_removed = [
-            work.time != now and not reading.deleted.isdisjoint(work.ids) and is_gone(work, self._given)
-            for work in record.works
-        ]
-        self.forgotten = [*compress(names_of([work.source for work in record.works]), is_removed)]
-        works = tuple(work for work, removed in zip(record.works, is_removed, strict=True) if not removed)
-        return Marksheet(replace(record, works=works), self._cases, self._roster)
+    def current_digest(self, work: RecordedSubmission) -> str:
+        """Return the digest of a submission's files as they are now, if that can be told without a download."""
+        is_readable = work.time != self._time and not work.source.account and os.path.exists(work.source.path)
+        return digest_of(work.source.path, self._result_paths) if is_readable else work.digest
+
+    def _edited(self) -> ClassRecord:
+        """Return the stored record with the teacher's changes to the CSV file. Raises OutputError."""
+        csv = self._outputs.csv
+        if not csv or not has_content(csv):
+            return replace(self._stored, tables=())
+        if not self._stored.tables:
+            cause = f"it would be overwritten, and has no record of marks, {record_path(csv).name}, beside it"
+            raise OutputError(f"{os.path.relpath(csv)}: {cause}; put that there, or {START_AFRESH}")
+        return with_edits(self._stored, csv, self._time)
+
+    def _sheet(self, record: ClassRecord) -> Marksheet:
+        works = tuple(work for work in record.works if work not in self._forgotten)
+        record = replace(record, time=self._time, works=works).with_suite(self._outputs.suite)
+        return Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)

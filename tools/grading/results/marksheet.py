@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from base.system.display import listed
@@ -14,7 +15,8 @@ from tools.grading.intake.submissions import Fault
 from tools.grading.judging.case import Case
 from tools.grading.results.attention import NO_ANSWER
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.latest import latest_works, named, student_keys
+from tools.grading.results.hand_marks import assign_hand_marks, student_keys
+from tools.grading.results.latest import latest_works, named
 from tools.grading.results.record import ClassRecord, HandMark, RowKey, WrittenRow
 from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, in_doubt
 from tools.grading.results.reporters import csv_rows, made_unique
@@ -40,7 +42,7 @@ class _Row:
     student: Student | None = None
     absence: RecordedResult = _NOTHING_HANDED_IN
     """The result of a student without work."""
-    hand_marks: Sequence[HandMark] = ()
+    hand_mark: HandMark | None = None
     why_unmatched: str = ""
     """Why a submission has no student, although there is a class list."""
     why_unchanged: str = ""
@@ -54,7 +56,7 @@ class Marksheet:
 
     def __init__(self, record: ClassRecord, cases: Sequence[Case], roster: Roster | None = None) -> None:
         self.cases = cases
-        self.works, self._instead_of = latest_works(record.works, roster)
+        self.works, self._superseded = latest_works(record.works, roster)
         self.submissions = named(self.works)
         """The names of the `works`."""
         self.unmatched: list[str] = []
@@ -68,9 +70,9 @@ class Marksheet:
         self._class_problem = _ANONYMOUS if self._is_anonymous else ""  # why no cell at all can be filled in
         self._add_rows(match_students(roster, self.submissions) if roster else {})
         self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
-        self._team_sizes = Counter(row.work for row in self._rows)
-        self._keys = student_keys([row.student for row in self._rows if row.student])
-        self._homeless = self._assign_hand_marks()
+        self.keys: list[RowKey] = []
+        """What each row is about."""
+        self._orphaned_marks = self._assign_hand_marks()
 
     def _add_rows(self, matches: dict[Student, Match]) -> None:
         for student, match in matches.items():
@@ -103,24 +105,25 @@ class Marksheet:
         return in_doubt(_CANVAS_GROUP) if self._may_hide_members else _NOTHING_HANDED_IN
 
     def _assign_hand_marks(self) -> list[HandMark]:
-        """Give each row the hand marks about it. Return those about a student who has no such row now."""
-        by_work: defaultdict[str, list[_Row]] = defaultdict(list)
-        for row in self._rows:
-            for identifier in work.ids if (work := self._work(row)) else ():
-                by_work[identifier].append(row)
-        by_student = {key: row for row in self._rows if row.student for key in self._keys[row.student]}
-        homeless: dict[str, HandMark] = {}
-        for mark in self.record.hand_marks:
-            work_id, _, student = mark.subject
-            rows = by_work[work_id]
-            if student:
-                member = by_student.get(student)
-                rows = [member] if member and (not work_id or any(row is member for row in rows)) else []
-                if not rows:
-                    homeless[student] = mark
-            for row in rows:
-                row.hand_marks = (*row.hand_marks, mark)
-        return [mark for mark in homeless.values() if mark.score is not None]
+        """Give each row its key and its hand mark, and drop the replaced marks. Return those that have no row."""
+        keys = student_keys([row.student for row in self._rows if row.student])
+        team_sizes = Counter(row.work for row in self._rows)
+        by_student: dict[str, int] = {}
+        by_work: defaultdict[str, list[int]] = defaultdict(list)
+        for at, row in enumerate(self._rows):
+            key = RowKey("", "", keys[row.student][0], row.name) if row.student else RowKey("", "", "")
+            if work := self._work(row):
+                key = key._replace(work=work.id, digest=work.digest, is_shared=team_sizes[row.work] > 1)
+            self.keys.append(key)
+            by_work[key.work].append(at)
+            by_student |= dict.fromkeys(keys[row.student] if row.student else (), at)
+        by_work |= {old: by_work[new] for old, new in self._superseded.items()}
+        assigned, orphans = assign_hand_marks(self.record, self.keys, by_student, by_work)
+        for at, mark in assigned.items():
+            self._rows[at].hand_mark = mark
+        marks = sorted([*assigned.values(), *orphans], key=lambda mark: mark.time)
+        self.record = replace(self.record, hand_marks=tuple(marks))
+        return orphans
 
     def due(self) -> list[int]:
         """Return the indexes of the `works` that this run was given, in the order of their rows."""
@@ -132,7 +135,7 @@ class Marksheet:
         waiting, missing = deque(filter(self._is_due, self._rows)), set(due)
         for position, result in results:
             index = due[position]
-            self.works[index] = replace(self.works[index], result=result, kept=None).after(self.works[index])
+            self.works[index] = replace(self.works[index], result=result, kept=None).keeping(self.works[index])
             missing.remove(index)
             while waiting and waiting[0].work not in missing:
                 yield self._result(waiting.popleft())
@@ -148,9 +151,7 @@ class Marksheet:
     def table(self) -> tuple[WrittenRow, ...]:
         """Return the rows of the CSV file, each with what it is about."""
         header, points, *cells = csv_rows(self.results(), self.cases)
-        rows = zip(cells, self._rows, strict=True)
-        about = (WrittenRow(cells, self._subject(row), row.student is not None) for cells, row in rows)
-        return WrittenRow(header), WrittenRow(points), *about
+        return WrittenRow(header), WrittenRow(points), *map(WrittenRow, cells, self.keys)
 
     def problems(self) -> list[str]:
         """Describe the submissions that have an error."""
@@ -163,35 +164,27 @@ class Marksheet:
             title
             for title, row in zip(self.titles(), self._rows, strict=True)
             if (work := self._work(row)) and not self._is_due(row) and not row.why_unmatched
-            if not ids.isdisjoint(work.ids) and not self._hand_mark(row)
+            if work.id in ids and not row.hand_mark
         ]
 
-    def settle(self, gradebook: Gradebook | None = None) -> None:
-        """Finish a run whose results are all known: drop the replaced hand marks, and fill in the gradebook.
-
-        `attention` then lists both, and the students whose cells were left unchanged.
-        """
-        assigned = {mark for row in self._rows for mark in row.hand_marks}
-        obsolete = assigned.difference(*(self._current_hand_marks(row)[-1:] for row in self._rows))
-        hand_marks = tuple(mark for mark in self.record.hand_marks if mark not in obsolete)
-        self.record = replace(self.record, hand_marks=hand_marks)
-        if gradebook:
-            self._class_problem = self._class_problem or gradebook.problem
-            for row in () if self._class_problem else self._rows:
-                if row.student:
-                    row.why_unchanged = self._enter(row, row.student, gradebook)
-                    row.replacement = gradebook.replaced.get(row.student, "")
-            self.record = replace(self.record, entered=gradebook.entered)
+    def fill_in(self, gradebook: Gradebook) -> None:
+        """Enter the marks, once all results are known. `attention` then lists the cells that were replaced or left."""
+        self._class_problem = self._class_problem or gradebook.problem
+        for row in () if self._class_problem else self._rows:
+            if row.student:
+                row.why_unchanged = self._enter(row, row.student, gradebook)
+                row.replacement = gradebook.replaced.get(row.student, "")
+        self.record = replace(self.record, entered=gradebook.entered)
 
     def _enter(self, row: _Row, student: Student, gradebook: Gradebook) -> str:
         result = self._result(row)
         if not result.has_mark:
             return result.problem
-        is_current = self._is_due(row) or any(mark.time == self.record.time for mark in row.hand_marks)
+        is_current = self._is_due(row) or bool(row.hand_mark and row.hand_mark.time == self.record.time)
         is_missing = result.is_empty and result.hand_mark is None
         return gradebook.enter(student, result.score, is_current, is_missing)
 
-    def attention(self, without_errors: bool = False) -> Iterator[str]:
+    def attention(self, digest_now: Callable[[RecordedSubmission], str], without_errors: bool = False) -> Iterator[str]:
         """Yield a line for each row that has no mark, or one that should be checked or wasn't entered.
 
         *without_errors* leaves out this run's errors and `unmatched` submissions, for a caller that has reported those.
@@ -200,43 +193,59 @@ class Marksheet:
         spellings: defaultdict[int | None, set[str]] = defaultdict(set)  # of each submission in a plain class list
         for row in self._rows:
             spellings[row.work].add(row.student.submission if row.student else "")
-        for row in self._rows:
-            result = self._result(row)
-            reasons = [*self._concerns(row, result, without_errors), *self._about_hand_marks(row), row.replacement]
+        about_work = self._about_work()
+        for row, key in zip(self._rows, self.keys, strict=True):
+            result, work = self._result(row), self._work(row)
+            reasons = [row.replacement, *about_work[key.work]]
+            if mark := row.hand_mark:
+                has_changed = mark.subject.digest != (digest_now(work) if work else "")
+                reasons += self._about_hand_mark(mark, replace(result, hand_mark=None), has_changed)
+            if not mark or mark.subject.digest != key.digest:  # A hand mark settles the doubts about the same files.
+                reasons += self._concerns(row, result, without_errors)
             reasons.append("" if without_errors else row.why_unmatched)
-            if row.work is not None and len(cells := spellings[row.work]) > 1:
+            if work and len(cells := spellings[row.work]) > 1:
                 reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
-            if row.work in self._instead_of:
-                reasons.append(self._instead_of[row.work])
             if row.student and result.cases and _is_unfinished(row.student):
                 reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
             if any(reasons) or row.why_unchanged:
                 reasons += [] if any(reasons) and row.why_unchanged.startswith(NO_ANSWER) else [row.why_unchanged]
                 text = "; ".join(filter(None, dict.fromkeys(reasons)))
                 yield f"{result.title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
-        for mark in self._homeless:
-            whose = f"the hand mark {mark.score:g} for the {mark.subject.student}"
-            yield f"{whose} is in no output, because no row has that student with the same work"
+        for mark in self._orphaned_marks:
+            yield f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output, because no row has it"
+
+    def _about_work(self) -> defaultdict[str, list[str]]:
+        """Describe the work that is superseded or gone, by the id of the work that counts."""
+        names, found = self.record.names(), defaultdict(list)
+        for work in self.record.works:
+            name, counts = names[work.id], self._superseded.get(work.id, work.id)
+            if counts != work.id:
+                found[counts].append(f"{names[counts]} counts instead of {name}, which was first given earlier")
+            if work.time != self.record.time and work.is_gone:
+                cases = work.judged.case_results(self.cases) if work.judged else ()
+                result = SubmissionResult(name, cases, possible=total_points(self.cases), is_empty=work.result.has_mark)
+                remedy = f"--forget {shlex.quote(name)} removes it"
+                found[counts].append(f"the files of {name} are gone, but it stays with {result.outcome} ({remedy})")
+        return found
 
     def _concerns(self, row: _Row, result: SubmissionResult, without_errors: bool) -> list[str]:
-        """List the doubts about a row's work, unless the teacher has settled them with a hand mark."""
-        if result.hand_mark is not None and not result.is_kept:
-            return []
+        """List the doubts about a row's work."""
         found = self._found(row)
+        if result.is_empty and not row.hand_mark and not row.why_unchanged:
+            return [f"{found.problem}, so the mark is 0", *found.concerns]
         is_reported = without_errors and found.fault is not Fault.REVIEW and self._is_due(row) and not result.is_kept
         is_explained = is_reported or (self._is_anonymous and row.student) or found.problem.startswith(NO_ANSWER)
         problem = [] if found.has_mark or is_explained else [found.problem]
         return [*problem, *found.concerns, *["its earlier mark was kept"] * result.is_kept]
 
-    def _about_hand_marks(self, row: _Row) -> Iterator[str]:
-        replaced = [mark.score for mark in row.hand_marks if self._is_replaced(mark, row)]
-        if replaced and replaced[-1] is not None:
-            yield f"its new work replaces the hand mark {replaced[-1]:g}"
-        if (mark := self._hand_mark(row)) and mark.score is not None:
-            if mark.out_of != (points := total_points(self.cases)):
-                yield f"its hand mark {mark.score:g} was given when the tests were worth {mark.out_of:g} points"
-            elif mark.score > points:
-                yield f"its hand mark {mark.score:g} is more than the tests' {points:g} points"
+    def _about_hand_mark(self, mark: HandMark, by_tests: SubmissionResult, has_changed: bool) -> Iterator[str]:
+        yield f"its hand mark is {mark.score:g}, and the tests give {by_tests.outcome}"
+        if has_changed:
+            yield "its files have changed since the hand mark"
+        if mark.out_of != (points := total_points(self.cases)):
+            yield f"the hand mark was given when the tests were worth {mark.out_of:g} points"
+        elif (mark.score or 0) > points:
+            yield f"the hand mark is more than the tests' {points:g} points"
 
     def _work(self, row: _Row) -> RecordedSubmission | None:
         return None if row.work is None else self.works[row.work]
@@ -248,28 +257,9 @@ class Marksheet:
         """Check whether this run was given a row's work, or the row has none."""
         return row.work is None or self.works[row.work].time == self.record.time
 
-    def _subject(self, row: _Row) -> RowKey:
-        work = self._work(row)
-        student = self._keys[row.student][0] if row.student and (not work or self._team_sizes[row.work] > 1) else ""
-        return RowKey(work.ids[0], work.digest, student) if work else RowKey("", "", student)
-
-    def _is_for_other_work(self, mark: HandMark, row: _Row) -> bool:
-        return mark.subject.digest != self._subject(row).digest
-
-    def _is_replaced(self, mark: HandMark, row: _Row) -> bool:
-        """Check for new work with a mark of its own. Until it has one, the hand mark is kept like any other."""
-        return self._is_for_other_work(mark, row) and self._found(row).has_mark
-
-    def _current_hand_marks(self, row: _Row) -> list[HandMark]:
-        return [mark for mark in row.hand_marks if not self._is_replaced(mark, row)]
-
-    def _hand_mark(self, row: _Row) -> HandMark | None:
-        marks = self._current_hand_marks(row)
-        return marks[-1] if marks and marks[-1].score is not None else None
-
     def _result(self, row: _Row) -> SubmissionResult:
         """Return a row's result as the outputs show it."""
-        found, mark = self._found(row), self._hand_mark(row)
+        found, mark = self._found(row), row.hand_mark
         judged = (work.judged if (work := self._work(row)) else None) or found
         result = SubmissionResult(
             row.name,
@@ -281,7 +271,7 @@ class Marksheet:
             is_empty=found.fault is Fault.EMPTY,
             advice=found.advice,
             hand_mark=mark.score if mark else None,
-            is_kept=self._is_for_other_work(mark, row) if mark else judged is not found,
+            is_kept=not mark and judged is not found,
         )
         return self._labelled(replace(result, notes=(*filter(None, [result.remark]), *result.notes)), row)
 
@@ -299,7 +289,7 @@ class Marksheet:
 
 
 def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:
-    """Describe the problems that are errors, given with their submissions. One of the machine appears once, alone."""
+    """Describe the problems that are errors, given with their submissions. A failure of the machine appears once."""
     errors = [
         problem if fault is Fault.SETUP and problem != BUG else f"{submission}: {problem}"
         for submission, problem, fault in problems

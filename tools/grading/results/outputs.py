@@ -1,36 +1,34 @@
-"""Reads the record through the outputs that the teacher has named, and writes them all afresh from it."""
+"""Writes the results of a run, unless that would destroy something.
+
+A class's output may replace only an unedited one of ours. Each of those ends in a stamp that says what it was made
+from. If that is a record, only a run whose record lists the file may replace it. Otherwise any run may that has the
+work of at least as many students. The CSV file and the upload have no stamp, and always have a record.
+"""
 
 from __future__ import annotations
 
-import fcntl
 import os
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
 
 from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
 from tools.grading.intake.roster import normalise
-from tools.grading.results.csv_edits import read_edits, read_marks_table
+from tools.grading.results.csv_edits import read_marks_table
 from tools.grading.results.feedback import render_pages
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.record import ClassRecord, Output, SuiteStamp
-from tools.grading.results.record_file import START_AFRESH, copies_of, has_content, load_record, place_for, save_record
+from tools.grading.results.record import ClassRecord, SuiteStamp, WrittenFile
+from tools.grading.results.record_file import has_content, save_record
+from tools.grading.results.record_version_1 import records_of
 from tools.grading.results.reporters import made_unique, render
 
-
-class EditedRecord(NamedTuple):
-    """The record, with the teacher's changes to its CSV files."""
-
-    record: ClassRecord
-    deleted: set[str]
-    """The works without a student whose rows were deleted."""
-    refusals: dict[Path, str]
-    """Why the changes to a file can't be taken over, by its real path."""
+_FROM_RECORD = "a record of marks"
+_STAMP = re.compile(rf"made.from\W+({_FROM_RECORD}|the work of (?P<students>\d+) students?)\W+\Z".encode())
 
 
 @dataclass(frozen=True)
@@ -41,99 +39,80 @@ class GradeOutputs:
     """The path for each format, and for "gradebook". "-" means standard output."""
     pages: Path | None
     suite: SuiteStamp
-    submissions: Collection[Path]
-    """There are none for a single program, which has no record."""
+    is_class: bool
+    """Whether the run grades submissions, and not one program."""
     roster: Path | None
     problems: Sequence[str]
     """The errors in the tests."""
 
     @cached_property
-    def _recorded(self) -> dict[str, Path]:
-        """The real paths of the outputs that a later run would replace, by form."""
-        paths = {form: path for form, path in self.files.items() if form != "summary" and not _is_stream(path)}
+    def real_paths(self) -> dict[str, Path]:
+        """The outputs that a later run would replace, by form."""
+        paths = {form: path for form, path in self.files.items() if form != "summary" and is_file_path(path)}
         paths |= {"feedback": str(self.pages)} if self.pages else {}
         return {form: Path(os.path.realpath(path)) for form, path in paths.items()}
 
-    def read(self, cases: int) -> EditedRecord:
-        """Read the record for a suite with this number of *cases*. Raises OutputError."""
-        if not self.submissions:
-            return EditedRecord(ClassRecord(self.suite), set(), {})
-        record, deleted, refusals = load_record(self._recorded.values(), self.suite, cases), set(), {}
-        for output in record.outputs:
-            if output.form == "csv":
-                try:
-                    edits = read_edits(output, record.time)
-                except OutputError as error:
-                    refusals[output.path] = str(error)
-                    continue
-                record = replace(record, hand_marks=(*record.hand_marks, *edits.hand_marks))
-                record = record.with_output(replace(output, tables=(edits.rows,)))
-                deleted |= edits.deleted
-        return EditedRecord(record, deleted, refusals)
+    @property
+    def csv(self) -> Path | None:
+        """The real path of the CSV file, if the run has a record."""
+        return self.real_paths.get("csv") if self.is_class else None
 
-    def private_files(self, record: ClassRecord) -> list[Path]:
-        """List the files with marks: all outputs of a record, and its copies."""
-        outputs = {*self._recorded.values(), *(output.path for output in record.outputs)}
-        files = [file for path in outputs for file in (path, *copies_of(path), *_pages_in(path))]
-        return [file for file in files if os.path.isfile(file)]
+    def planned_pages(self, sheet: Marksheet) -> dict[int, WrittenFile]:
+        """Return the pages to write, by their row: those of the work that was given, and those that are there.
 
-    def is_result(self, file: Path) -> bool:
-        """Check whether a real path is one of the outputs, or a page."""
-        is_page = file.suffix == ".html" and file.parent == self._recorded.get("feedback") and not users_files([file])
-        return is_page or file in self._recorded.values()
-
-    def page_paths(self, sheet: Marksheet) -> list[Path]:
-        """Return the path of each row's page, if there are to be pages."""
+        A run on one submission may write into that student's own folder, so it adds no pages of absent students.
+        """
+        if not (folder := self.real_paths.get("feedback")):
+            return {}
+        earlier = [file.row for file in sheet.record.outputs if file.row and file.output == folder]
+        works = {sheet.works[index].id for index in sheet.due()} | {row.work for row in earlier if row.work}
+        students = {row.student for row in earlier if row.student}
+        adds_absent = len(sheet.due()) > 1
         # The pages may be copied to a file system that ignores letter case.
         names = made_unique((title.replace("/", "-") for title in sheet.titles()), key=normalise)
-        return [self.pages / f"{name}.html" for name in names] if self.pages else []
+        pages = {}
+        for at, (name, row) in enumerate(zip(names, sheet.keys, strict=True)):
+            path = folder / f"{name}.html"
+            if (row.work in works if row.work else adds_absent) or row.student in students or has_content(path):
+                pages[at] = WrittenFile(path, "feedback", row)
+        return pages
+
+    def shown(self, file: WrittenFile) -> Path:
+        """Return a file's path as the teacher has spelled it."""
+        return self.pages / file.path.name if self.pages and file.form == "feedback" else Path(self.files[file.form])
+
+    def _planned_files(self) -> list[WrittenFile]:
+        return [WrittenFile(path, form) for form, path in self.real_paths.items() if form != "feedback"]
 
     def refusals(self, sheet: Marksheet) -> dict[Path, str]:
-        """Say, by real path, which outputs can't be written without destroying something."""
-        found = {path: self._refusal(form, path, sheet) for form, path in self._recorded.items()}
-        handed_out = self._handed_out(sheet.record)
-        if self.submissions and not any(place_for(path, handed_out) for path in found):
-            found = dict.fromkeys(found, "its record of marks can't be written beside it; write to another folder")
-        named = {path: self.files.get(form, self.pages) for form, path in self._recorded.items()}
-        return {path: f"{named[path]}: {reason}" for path, reason in found.items() if reason}
+        """Say, by real path, which files can't be written without destroying something."""
+        files = [*self._planned_files(), *self.planned_pages(sheet).values()]
+        files = [file for file in files if file.path != self.csv and has_content(file.path)]
+        edited = set(users_files(file.path for file in files if self.is_class or file.form == "feedback"))
+        known = {file.path for file in sheet.record.outputs}
+        found = {}
+        for file in files:
+            if file.form == "gradebook" and self.roster and file.path.samefile(self.roster):
+                continue
+            if file.path in edited:
+                reason = "it is not an unchanged output, and marks can only be changed in the file of --csv"
+                found[file.path] = f"{self.shown(file)}: {reason}; move it away"
+            elif file.path not in known and (reason := self._why_irreplaceable(file, sheet)):
+                advice = "name the --csv FILE that has these marks" if self.is_class else "only --csv updates those"
+                found[file.path] = f"{self.shown(file)}: {reason}; {advice}, or write to another path"
+        return found
 
-    def _refusal(self, form: str, path: Path, sheet: Marksheet) -> str:
-        known = sheet.record.output(path)
-        pages = [page for page in self.page_paths(sheet) if has_content(page)] if form == "feedback" else []
-        if not pages and not has_content(path):
-            return ""
-        if not self.submissions:
-            if copies_of(path) or (form == "csv" and _has_several_students(path)):
-                return "it has the marks of a class; write to another path"
-        elif form == "gradebook" and self.roster and path.samefile(self.roster):
-            return ""
-        elif not known or known.form != form:
-            what = f"{pages[0].name} in it" if pages else "it"
-            return f"{what} would be overwritten, and has no record of marks to restore it from; {START_AFRESH}"
-        unlisted = [page for page in pages if known and page.name not in known.pages]
-        if changed := users_files(pages) or unlisted:
-            return f"{changed[0].name} in it is not an unchanged feedback page of these marks; move it away"
-        if self.submissions and form not in ("csv", "feedback") and users_files([path]):
-            is_only_output = len(sheet.record.outputs) == 1 or len(self._recorded) == 1
-            remedy = f"undo that, or {START_AFRESH}" if is_only_output else "move it away"
-            return f"it was edited, but marks can only be changed in the file of --csv; {remedy}"
-        return ""
-
-    def _handed_out(self, record: ClassRecord) -> set[Path]:
-        """Return the folders that must not hold the record."""
-        folders = [self.suite.folder, *self.submissions, *(work.source.path for work in record.works)]
-        folders += [output.path for output in record.outputs if output.form == "feedback"]
-        return {Path(os.path.realpath(folder)) for folder in (*folders, self.pages) if folder}
-
-    @contextmanager
-    def locked(self) -> Iterator[None]:
-        """Keep other runs from replacing the record between this one's reading and writing."""
-        with ExitStack() as stack:
-            with suppress(OSError):  # Not every file system has locks.
-                folder = os.open(self.suite.folder, os.O_RDONLY)  # Runs that share a record share the tests.
-                stack.callback(os.close, folder)
-                fcntl.flock(folder, fcntl.LOCK_EX)
-            yield
+    def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet) -> str:
+        """Check a file that the run's record, if there is one, doesn't list."""
+        stamp = _read_stamp(file.path)
+        if stamp and stamp["students"]:
+            is_larger = int(stamp["students"]) > _students_in(file, sheet)
+            return "it has the marks of students whose work this run doesn't have" * is_larger
+        if stamp or records_of(file.output):
+            return f"it has the marks of a class, from {'another' if self.csv else 'a'} record"
+        if self.is_class:
+            return "it has no record of marks to restore it from"
+        return "it has the marks of a class" * (file.form == "csv" and _has_several_students(file.path))
 
     def write_files(
         self, sheet: Marksheet, upload: str, refused: Collection[Path], progress: Callable[[str], None]
@@ -144,39 +123,37 @@ class GradeOutputs:
         hold, and then with the latter alone.
         """
         errors = _attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
-        due = {form: path for form, path in self._recorded.items() if path not in refused}
-        if errors:
-            due.pop("feedback", None)
-        during = after = sheet.record
-        for form, path in due.items():
-            old, new = during.output(path) or Output(path, form), self._describe(form, path, sheet)
-            during = during.with_output(replace(new, tables=old.tables + new.tables, pages=old.pages + new.pages))
-        if failure := self._save(during):
+        has_folder = self.pages and not errors
+        pages = self.planned_pages(sheet) if has_folder else {}
+        files = [file for file in self._planned_files() if file.path not in refused]
+        record, tables = sheet.record, (sheet.table(),)
+        during = record.with_outputs(file for file in (*files, *pages.values()) if file.path not in refused)
+        errors += self._remove_stale_records()
+        if failure := self._save(replace(during, tables=record.tables + tables)):
             return errors + failure
-        for form, path in due.items():
-            if form == "feedback":
-                errors += self._write_pages(sheet, sheet.record.output(path), progress)
-            elif failure := self._write(form, sheet, upload):
-                errors += failure
-                continue
-            after = after.with_output(self._describe(form, path, sheet))
-        return errors + self._save(after)
+        for file in files:
+            failure = self._write(file.form, sheet, upload)
+            errors += failure
+            during = replace(during, tables=tables) if file.form == "csv" and not failure else during
+        if has_folder:
+            errors += self._remove_obsolete_pages(record, pages.values())
+            errors += self._write_pages(
+                sheet, {at: one for at, one in pages.items() if one.path not in refused}, progress
+            )
+        return errors + self._save(during)
 
     def write_streams(self, sheet: Marksheet, upload: str) -> list[str]:
         """Write the other outputs, which may block for ever. Return the errors."""
-        return [
-            error for form in self.files if form not in self._recorded for error in self._write(form, sheet, upload)
-        ]
-
-    def _describe(self, form: str, path: Path, sheet: Marksheet) -> Output:
-        tables = (sheet.table(),) if form == "csv" else ()
-        return Output(path, form, tables, tuple(page.name for page in self.page_paths(sheet) if form == "feedback"))
+        forms = [form for form in self.files if form not in self.real_paths]
+        return [error for form in forms for error in self._write(form, sheet, upload)]
 
     def _save(self, record: ClassRecord) -> list[str]:
-        if self.submissions:
-            return _attempt(save_record, record, self._handed_out(record))
-        deleted = (path for path in self._recorded.values() if not has_content(path) and not _pages_in(path))
-        return [error for path in deleted for copy in copies_of(path) for error in _attempt(copy.unlink)]
+        return _attempt(save_record, record, self.csv) if self.csv else []
+
+    def _remove_stale_records(self) -> list[str]:
+        """Delete the records of outputs that were deleted, or they would pass for those of the new outputs."""
+        deleted = (path for path in self.real_paths.values() if path != self.csv and not is_left(path))
+        return [error for path in deleted for file in records_of(path) for error in _attempt(file.unlink)]
 
     def _write(self, form: str, sheet: Marksheet, upload: str) -> list[str]:
         path = self.files[form]
@@ -187,27 +164,78 @@ class GradeOutputs:
             text = render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest)
         if path == "-":
             return _attempt(print, text, end="", flush=True)
-        if self.submissions and form in self._recorded and form != "csv":
-            return _attempt(write_own, self._recorded[form], text.encode())
+        if self.is_class and form in self.real_paths and form != "csv":
+            return self._write_own(WrittenFile(self.real_paths[form], form), text, sheet)
         return _attempt(write_file, path, text.encode(), append=form == "summary")
 
-    def _write_pages(self, sheet: Marksheet, earlier: Output | None, progress: Callable[[str], None]) -> list[str]:
-        """Write the pages, and remove those of rows that are gone or have another title now."""
-        assert self.pages
-        paths, errors = self.page_paths(sheet), []
-        obsolete = {self.pages / name for name in earlier.pages} - {*paths} if earlier else set()
-        for path in obsolete.difference(users_files(obsolete)):
-            errors += _attempt(path.unlink) if os.path.lexists(path) else []
-        pages = render_pages(sheet.results())
-        for number, path in enumerate(paths, 1):
-            progress(f"writing page {number} of {len(paths)}")
-            page = next(pages).encode()
+    def _write_own(self, file: WrittenFile, text: str, sheet: Marksheet) -> list[str]:
+        students = _students_in(file, sheet)
+        origin = _FROM_RECORD if self.csv else f"the work of {students} student{'s' * (students != 1)}"
+        return _attempt(write_own, file.path, (_stamped(file.form, text, origin) if self.is_class else text).encode())
+
+    def _remove_obsolete_pages(self, record: ClassRecord, pages: Collection[WrittenFile]) -> list[str]:
+        """Delete the unedited pages of rows that are gone, or have another title now."""
+        folder = self.real_paths["feedback"]
+        obsolete = {file.path for file in record.outputs if file.output == folder}
+        obsolete -= {page.path for page in pages}
+        return [error for path in obsolete - {*users_files(obsolete)} for error in _attempt(path.unlink, True)]
+
+    def _write_pages(
+        self, sheet: Marksheet, pages: Mapping[int, WrittenFile], progress: Callable[[str], None]
+    ) -> list[str]:
+        results, errors = sheet.results(), []
+        texts = render_pages(results[at] for at in pages)
+        for number, page in enumerate(pages.values(), 1):
+            progress(f"writing page {number} of {len(pages)}")
+            text = next(texts)
             try:
-                errors += [f"{path}: it is not a regular file"] if is_stream(path) else _attempt(write_own, path, page)
+                is_special = is_stream(page.path)
+                errors += (
+                    [f"{page.path}: it is not a regular file"] if is_special else self._write_own(page, text, sheet)
+                )
             except ValueError as error:  # for a character that no file name can have
-                errors.append(f"{path}: {error}")
+                errors.append(f"{page.path}: {error}")
         progress("")
         return errors
+
+
+def replace_copies_by_stamps(record: ClassRecord, copies: Iterable[Path]) -> list[str]:
+    """Stamp the unedited outputs of a record of version 1, and delete its *copies*. Return the errors."""
+    edited = set(users_files(file.path for file in record.outputs))
+    errors = []
+    for path, form, _ in record.outputs:
+        if has_content(path) and path not in edited and not _read_stamp(path):
+            errors += _attempt(write_own, path, _stamped(form, path.read_bytes().decode(), _FROM_RECORD).encode())
+    return errors or [error for copy in copies for error in _attempt(copy.unlink, True)]
+
+
+def is_file_path(path: str | None) -> bool:
+    """Check that an option names a regular file or a new one, and not a stream."""
+    return bool(path and path != "-" and not is_stream(path))
+
+
+def is_left(output: Path) -> bool:
+    """Check whether a result file or a feedback folder has any content."""
+    return any(output.glob("*.html")) if os.path.isdir(output) else has_content(output)
+
+
+def _students_in(file: WrittenFile, sheet: Marksheet) -> int:
+    return sum(bool(row.work) for row in ([file.row] if file.row else sheet.keys))
+
+
+def _stamped(form: str, text: str, origin: str) -> str:
+    if form == "json":
+        return text.removesuffix("\n}\n") + f',\n "made_from": "{origin}"\n}}\n'
+    if form == "tap":
+        return f"{text}# made from {origin}\n"
+    return text if form == "gradebook" else f"{text}<!-- made from {origin} -->\n"
+
+
+def _read_stamp(path: Path) -> re.Match[bytes] | None:
+    with suppress(OSError), path.open("rb") as file:
+        file.seek(max(0, path.stat().st_size - 100))
+        return _STAMP.search(file.read())
+    return None
 
 
 def _attempt(action: Callable[..., object], *arguments: object, **keywords: object) -> list[str]:
@@ -217,14 +245,6 @@ def _attempt(action: Callable[..., object], *arguments: object, **keywords: obje
     except OSError as error:
         return [f"{error.filename or 'standard output'}: {error.strerror}"]
     return []
-
-
-def _is_stream(path: str) -> bool:
-    return path == "-" or is_stream(path)
-
-
-def _pages_in(folder: Path) -> Sequence[Path]:
-    return [*folder.glob("*.html")] if os.path.isdir(folder) else []
 
 
 def _has_several_students(path: Path) -> bool:

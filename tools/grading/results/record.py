@@ -2,11 +2,12 @@
 
 Theory of operation
 -------------------
-The record has one `RecordedSubmission` per submission, and no names: marksheet.py names and matches all of them in each run, as a
+The record has one entry per submission, and no names: marksheet.py names and matches all of them in each run, as a
 first run would. A submission is the same as an earlier one if it has the same path or, in a download, the same account.
-Failing that, it succeeds one whose files are gone and have evidently been moved or replaced.
+Failing that, it succeeds one whose files are gone and have evidently been moved or replaced. Only `--forget` removes
+a submission that has a mark.
 
-The record also remembers what was written, to tell the teacher's changes from its own: the rows of each CSV file
+The record also remembers what was written, to tell the teacher's changes from its own: the rows of the CSV file
 (csv_edits.py), and the grades that were put into the upload (gradebook.py).
 
 Nothing here changes a file. The fields of these classes are stored data (record_file.py).
@@ -17,14 +18,16 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
 from base.system.text import to_text
+from control.output_paths import OutputError
 from tools.grading.intake.archives import stem
-from tools.grading.intake.downloads import SubmissionSource, names_of
+from tools.grading.intake.downloads import names_of
+from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.platforms import Platform
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
@@ -60,10 +63,14 @@ class RowKey(NamedTuple):
     """What a row of the results is about."""
 
     work: str
-    """One of the `RecordedSubmission.ids`, or "" for a student without work."""
+    """The `RecordedSubmission.id`, or "" for a student without work."""
     digest: str
     student: str
-    """A key of the student if the row has no work, or shares it with a team. Otherwise the work says it all."""
+    """The first of the student's keys (hand_marks.py), or "" if the row has no student."""
+    name: str = ""
+    """The student's name."""
+    is_shared: bool = False
+    """Whether the work is a team's."""
 
 
 class HandMark(NamedTuple):
@@ -83,20 +90,21 @@ class WrittenRow(NamedTuple):
     cells: tuple[str, ...]
     subject: RowKey | None = None
     """None for the header and the points."""
-    has_student: bool = False
 
 
-@dataclass(frozen=True)
-class Output:
-    """A file or the feedback folder that is made from the record."""
+class WrittenFile(NamedTuple):
+    """A result file or a feedback page that was made from the record."""
 
     path: Path
     form: str
     """The name of its option."""
-    tables: tuple[tuple[WrittenRow, ...], ...] = ()
-    """The content of a CSV file. While the file is being replaced, it may have either of two."""
-    pages: tuple[str, ...] = ()
-    """The file names in a feedback folder."""
+    row: RowKey | None = None
+    """What a page is about."""
+
+    @property
+    def output(self) -> Path:
+        """The path that its option names: the folder of a page, or else the file itself."""
+        return self.path.parent if self.form == "feedback" else self.path
 
 
 @dataclass(frozen=True)
@@ -109,16 +117,31 @@ class ClassRecord:
     works: tuple[RecordedSubmission, ...] = ()
     hand_marks: tuple[HandMark, ...] = ()
     """Oldest first. The last one that applies to a row counts."""
-    outputs: tuple[Output, ...] = ()
+    tables: tuple[tuple[WrittenRow, ...], ...] = ()
+    """The content of the CSV file. While the file is being replaced, it may have either of two."""
+    outputs: tuple[WrittenFile, ...] = ()
+    """The other outputs."""
     entered: dict[str, EnteredGrade] = field(default_factory=dict)
 
-    def output(self, path: Path) -> Output | None:
-        """Return what is known about an output, by its real path."""
-        return next((output for output in self.outputs if output.path == path), None)
+    def names(self) -> dict[str, str]:
+        """Return the name of each submission, by its id."""
+        names = names_of([work.source for work in self.works])
+        return {work.id: name for work, name in zip(self.works, names, strict=True)}
 
-    def with_output(self, output: Output) -> ClassRecord:
-        """Add an output, or replace the one with its path."""
-        return replace(self, outputs=(*(other for other in self.outputs if other.path != output.path), output))
+    def work_named(self, name: str) -> RecordedSubmission:
+        """Find the submission that `--forget` means by a name or a path. Raises OutputError."""
+        names, path = self.names(), Path(os.path.abspath(name))
+        found = [work for work in self.works if names[work.id] == name]
+        found += [work for work in self.works if work.source.path == path and work.source.is_whole]
+        if not found:
+            known = abbreviate([*names.values()]) or "none"
+            raise OutputError(f"--forget: the record has no submission {name!r}; it has {known}")
+        return found[0]
+
+    def with_outputs(self, files: Iterable[WrittenFile]) -> ClassRecord:
+        """Add outputs, or replace those with the same paths."""
+        by_path = {file.path: file for file in (*self.outputs, *files) if file.form != "csv"}
+        return replace(self, outputs=tuple(by_path.values()))
 
     def with_suite(self, suite: SuiteStamp) -> ClassRecord:
         """Change to the given tests. If they were edited, the results of the earlier version no longer count."""
@@ -127,11 +150,12 @@ class ClassRecord:
         works = (replace(work, result=OUTDATED, kept=None) if work.judged else work for work in self.works)
         return replace(self, suite=suite, works=tuple(works))
 
-    def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path] = ()) -> ClassRecord:
+    def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path]) -> ClassRecord:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
-        predecessors = _predecessors(self.works, works, given)
+        known = [replace(work, is_withdrawn=True) if work.lies_in(given) else work for work in self.works]
+        predecessors = _predecessors(known, works)
         added = [
-            replace(work, ids=work.ids or (os.urandom(8).hex(),)) if at is None else _succeed(self.works[at], work)
+            replace(work, id=os.urandom(8).hex()) if at is None else work.succeeding(known[at])
             for work, at in zip(works, predecessors, strict=True)
         ]
         successors = dict(zip(predecessors, added, strict=True))
@@ -139,8 +163,8 @@ class ClassRecord:
         by_hand = {mark.subject.work for mark in self.hand_marks}
         earlier = [
             successors.get(at, work)
-            for at, work in enumerate(self.works)
-            if at in successors or not (_was_misread(work, around) and by_hand.isdisjoint(work.ids))
+            for at, work in enumerate(known)
+            if at in successors or work.id in by_hand or not _was_misread(work, around)
         ]
         merged = earlier + [work for work, at in zip(added, predecessors, strict=True) if at is None]
         if len(merged) == len(added):
@@ -148,31 +172,6 @@ class ClassRecord:
         elif earlier == sorted(earlier, key=_position):  # A late submission goes where `handed-in/*` would put it.
             merged.sort(key=_position)
         return replace(self, works=tuple(merged))
-
-    def joined(self, older: ClassRecord) -> ClassRecord:
-        """Combine this record with one of other outputs, for the same tests. The later of two results counts."""
-        record = replace(self, works=())
-        works = older.works + self.works
-        for time in sorted({work.time for work in works}):
-            batch = {_address(work.source): work for work in works if work.time == time}
-            record = record.with_works([*batch.values()])
-        hand_marks = sorted(dict.fromkeys(older.hand_marks + self.hand_marks), key=lambda mark: mark.time)
-        outputs = (*(output for output in older.outputs if not self.output(output.path)), *self.outputs)
-        return replace(record, hand_marks=tuple(hand_marks), outputs=outputs, entered=older.entered | self.entered)
-
-
-def is_gone(work: RecordedSubmission, given: Collection[Path]) -> bool:
-    """Check whether a work, which this run hasn't found at the paths *given*, is no longer where it was."""
-    return work.source.path in given or not os.path.lexists(work.source.path)
-
-
-def _succeed(earlier: RecordedSubmission, work: RecordedSubmission) -> RecordedSubmission:
-    """Replace a work. If its path is the same, the class list may still refer to it as it did before."""
-    old, new = earlier.source, work.source
-    if old.path == new.path:
-        aliases = tuple(dict.fromkeys(new.aliases + old.aliases))
-        work = replace(work, source=new._replace(aliases=aliases, is_whole=old.is_whole or new.is_whole))
-    return work.after(earlier)
 
 
 def _was_misread(work: RecordedSubmission, around: Collection[Path]) -> bool:
@@ -186,17 +185,15 @@ def _position(work: RecordedSubmission) -> str:
     return f"{source.path}/{source.account.name}_{source.account.id}" if source.account else str(source.path)
 
 
-def _predecessors(
-    earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission], given: Collection[Path]
-) -> list[int | None]:
+def _predecessors(earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission]) -> list[int | None]:
     """Return the index of the earlier version of each work, if there is one."""
-    unused = {_address(work.source): at for at, work in enumerate(earlier)}
-    found = [unused.pop(_address(work.source), None) for work in works]
+    unused = {work.address: at for at, work in enumerate(earlier)}
+    found = [unused.pop(work.address, None) for work in works]
     names = names_of([work.source for work in earlier])
     moved = {
         trace: at
         for at in unused.values()
-        if earlier[at].source.account or is_gone(earlier[at], given)
+        if earlier[at].source.account or earlier[at].is_gone
         for trace in _traces(earlier[at], [names[at]])
     }
     taken = set(found)
@@ -207,12 +204,6 @@ def _predecessors(
             found[index] = next((moved[one] for one in traces if one in moved and moved[one] not in taken), None)
             taken.add(found[index])
     return found
-
-
-def _address(source: SubmissionSource) -> Hashable:
-    if account := source.account:
-        return account.platform, account.id, account.name
-    return os.path.realpath(source.path.parent), source.path.name
 
 
 def _traces(work: RecordedSubmission, names: Sequence[str]) -> Iterator[Hashable]:

@@ -1,51 +1,34 @@
-"""Where the record is stored.
+"""Stores the record beside the CSV file: `.marks.csv.record` for `marks.csv`.
 
-A run finds the record through the outputs that it names, so each of them has a copy beside it: `.marks.csv.record` for
-`marks.csv`. A copy counts only while its output exists. If that lies in a folder that is handed out, the copy goes
-above that folder, as `.pages%marks.csv.record`.
-
-A copy lists all outputs that share the record. The newest copy among them counts, and a run replaces them all.
-
-The file is a JSON object with `version` and the fields of `ClassRecord` (typed_json.py). Raise `VERSION` for a change that
-an earlier release would misread, and keep reading the earlier versions.
+The file is a JSON object with `version`, the `folder` in which it was written, and the fields of `ClassRecord`
+(typed_json.py). Raise `VERSION` for a change that an earlier release would misread, and convert the earlier versions.
 """
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
-import time
-from collections.abc import Collection, Iterator
+import shutil
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
-from functools import cache
 from pathlib import Path
 
 from base.system.output_file import write_file
-from control.output_paths import OutputError
-from tools.grading.results.record import ClassRecord, Output, SuiteStamp
+from control.output_paths import OutputError, can_write
+from tools.grading.results.record import ClassRecord
+from tools.grading.results.record_version_1 import convert
 from tools.grading.results.typed_json import from_json, to_json
 
-VERSION = 1
+VERSION = 2
 
 START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
 
 
-def copies_of(output: Path) -> list[Path]:
-    """List the copies of a record that belong to an output's real path, nearest first."""
-    return [place for place in _places(output) if os.path.isfile(place)]
-
-
-def place_for(output: Path, handed_out: Collection[Path]) -> Path | None:
-    """Return where an output's copy belongs, or None if it can't be written there."""
-    for place in _places(output):
-        if not any(folder in handed_out for folder in place.parents):
-            fits = len(os.fsencode(place.name)) <= 255
-            return place if fits and os.access(place if os.path.lexists(place) else place.parent, os.W_OK) else None
-    return None
-
-
-def _places(output: Path) -> Iterator[Path]:
-    return (folder / f".{'%'.join(output.relative_to(folder).parts)}.record" for folder in output.parents)
+def record_path(csv: Path) -> Path:
+    """Return where the record of a CSV file is written. Here, *csv* is always a real path."""
+    return csv.with_name(f".{csv.name}.record")
 
 
 def has_content(file: Path) -> bool:
@@ -53,86 +36,76 @@ def has_content(file: Path) -> bool:
     return os.path.isfile(file) and os.path.getsize(file) > 0
 
 
-def _exists(output: Output) -> bool:
-    """Check whether anything is left of an output."""
-    files = [output.path / page for page in output.pages] if output.form == "feedback" else [output.path]
-    return any(map(has_content, files))
+@contextmanager
+def locked(csv: Path, on_wait: Callable[[], object]) -> Iterator[None]:
+    """Keep other runs from using a record. If one is using it, call *on_wait* and block. Raises OutputError."""
+    path = csv.with_name(f".{csv.name}.lock")
+    while True:
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)  # It may be the new folder of --feedback.
+            fd = os.open(path, os.O_CREAT | (os.O_RDWR if can_write(path) else os.O_RDONLY), 0o666)  # RDWR for NFS
+        except OSError as error:
+            raise OutputError(f"{os.path.relpath(csv)}: no record can be kept beside it: {error.strerror}") from error
+        with open(fd, "rb"):
+            with suppress(OSError):  # Not every file system has locks.
+                try:
+                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                except BlockingIOError:
+                    on_wait()
+                    fcntl.flock(fd, fcntl.LOCK_EX)
+            if os.fstat(fd).st_nlink:  # Otherwise the previous holder has deleted the file, so open a new one.
+                try:
+                    yield
+                    return
+                finally:
+                    with suppress(OSError):
+                        path.unlink()
 
 
-def load_record(paths: Collection[Path], suite: SuiteStamp, cases: int) -> ClassRecord:
-    """Return the record of the outputs with these real paths, ready for a new run. Raises OutputError.
+def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Read the record for *csv* from *file*. Raises OutputError.
 
-    It still has the suite that it was made with, which may be an earlier version of *suite* with its number of *cases*.
+    Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
+    at the record's former folder instead. The one of the two counts from which more of them lead to this run's *tests*
+    and to the folders of the submissions that it was *given*.
     """
-    read = cache(_read_copy)
-    copies = {path: record for path in paths if (record := read(path))}
-    for path, record in copies.items():
-        _check_suite(path, record, suite, cases)
-    others = {output.path for record in copies.values() for output in record.outputs} - copies.keys()
-    linked = {path: record for path in others if (record := read(path)) and any(map(record.output, copies))}
-    newest_first = sorted((copies | linked).items(), key=lambda item: -item[1].time)
-    if not newest_first:
-        return ClassRecord(suite, time.time_ns())
-    first, record = newest_first[0]
-    for path, older in newest_first[1:]:
-        if not record.output(path):
-            if older.suite.digest != record.suite.digest:
-                raise OutputError(f"{path}: it has marks from another version of the tests than {first}; move it away")
-            record = record.joined(older)
-    known = copies | linked
-    outputs = (one for one in record.outputs if one.path in known or (_exists(one) and not read(one.path)))
-    return replace(record, time=max(time.time_ns(), record.time + 1), outputs=tuple(outputs))
-
-
-def _check_suite(path: Path, record: ClassRecord, suite: SuiteStamp, cases: int) -> None:
-    if record.suite.digest == suite.digest:
-        if any(work.judged and len(work.judged.tests) != cases for work in record.works):
-            raise _damaged(copies_of(path)[0])
-    elif (record.suite.folder, record.suite.only) != (suite.folder, suite.only):
-        tests = " ".join(
-            [os.path.relpath(record.suite.folder), *["--only"] * bool(record.suite.only), *record.suite.only]
-        )
-        raise OutputError(f"{os.path.relpath(path)}: it has marks from another suite, {tests}; write to another path")
-
-
-def _read_copy(path: Path) -> ClassRecord | None:
-    """Return an output's copy of the record, unless the output was deleted. Raises OutputError."""
-    is_left = any(path.glob("*.html")) if os.path.isdir(path) else has_content(path)
-    if not is_left or not (copies := copies_of(path)):
-        return None
-    record = read_record(copies[0])
-    return record if (output := record.output(path)) and _exists(output) else None
-
-
-def read_record(file: Path) -> ClassRecord:
-    """Read one copy. Raises OutputError."""
     try:
         data = json.loads(file.read_bytes())
         if data["version"] > VERSION:
             raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
-        if data["version"] != VERSION or not {"time", "works", "hand_marks", "outputs"} <= data.keys():
+        if data["version"] == 1:
+            data = convert(data, file, csv)
+        if data["version"] != VERSION or not {"time", "works", "hand_marks", "tables"} <= data.keys():
             raise ValueError
-        record: ClassRecord = from_json(ClassRecord, data, file.parent)
+        folders = dict.fromkeys([file.parent, Path(data["folder"])])
+        records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
     except OSError as error:
         raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
-    except (ValueError, TypeError, KeyError, RecursionError) as error:
-        raise _damaged(file) from error
-    return record
+    except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
+        raise damaged(file) from error
+
+    def matches(record: ClassRecord) -> int:
+        recorded = {work.source.path.parent for work in record.works}
+        return (record.suite.folder == tests) + len(recorded & {path.parent for path in given})
+
+    record = max(records, key=matches)
+    outputs = dict.fromkeys(record.outputs + records[0].outputs)  # Each output may have moved with the record.
+    return replace(record, outputs=tuple(output for output in outputs if has_content(output.path)))
 
 
-def _damaged(file: Path) -> OutputError:
+def damaged(file: Path) -> OutputError:
+    """Return the error for a record that makes no sense."""
     return OutputError(f"{os.path.relpath(file)}: the record of marks is damaged; restore it, or {START_AFRESH}")
 
 
-def save_record(record: ClassRecord, handed_out: Collection[Path]) -> None:
-    """Write a copy for each output, and remove those in other places. Raises OSError."""
-
-    @cache
-    def encode(folder: Path) -> bytes:
-        return json.dumps({"version": VERSION, **to_json(record, folder)}).encode() + b"\n"
-
-    for output in record.outputs:
-        if place := place_for(output.path, handed_out):
-            write_file(place, encode(place.parent))
-            for other in {*copies_of(output.path)} - {place}:
-                other.unlink()
+def save_record(record: ClassRecord, csv: Path) -> None:
+    """Write the record of a CSV file, with that file's group and permissions. Raises OSError."""
+    path = record_path(csv)
+    with suppress(OSError):  # if there is no CSV file yet, or the record is another user's until it is replaced
+        group = csv.stat().st_gid
+        path.touch(0o600)
+        path.chmod(0o600)
+        os.chown(path, -1, group)  # If we aren't in that group, the record stays private.
+        shutil.copystat(csv, path)
+    data = {"version": VERSION, "folder": str(path.parent), **to_json(record, path.parent)}
+    write_file(path, json.dumps(data).encode() + b"\n")

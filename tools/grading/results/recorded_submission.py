@@ -8,13 +8,14 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
-from collections.abc import Callable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
+from control.own_outputs import users_files
 from tools.grading.intake.downloads import SubmissionSource
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
@@ -82,9 +83,8 @@ def result_to_record(submission: Submission, graded: SubmissionResult) -> Record
         advice = result.advice if reason.startswith(NO_ANSWER) else (*result.advice, reason)
         found += (f"the tests alone would give {graded.score:g} points",) * bool(graded.score)
         return replace(result, problem=reason, fault=Fault.REVIEW, advice=advice, concerns=found)
-    return replace(
-        result, tests=tuple(RecordedRuns(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases)
-    )
+    tests = (RecordedRuns(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases)
+    return replace(result, tests=tuple(tests))
 
 
 def _skipped_lines(case: Case) -> tuple[int, ...]:
@@ -109,53 +109,93 @@ class RecordedSubmission:
 
     source: SubmissionSource
     digest: str = ""
-    """Of its files. If it changes, this is new work."""
+    """Of its files. Reading or running a program may change them, so a new digest need not be new work."""
     inode: str = ""
     """With the time of modification, to recognise a file or folder that was renamed."""
-    ids: tuple[str, ...] = ()
-    """What hand marks refer to. There are several if records were joined."""
+    id: str = ""
+    """What rows and hand marks refer to."""
     time: int = 0
     """The `ClassRecord.time` of the last run that was given it."""
     since: int = 0
-    """That of the run that first saw this version."""
+    """When it was first given."""
     result: RecordedResult = UNFINISHED
     kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
+    is_withdrawn: bool = False
+    """Whether a run was given its download, and didn't find it there."""
+
+    @property
+    def address(self) -> Hashable:
+        """What stays the same when a student hands in again: the account in a download, or else the path."""
+        if account := self.source.account:
+            return account.platform, account.id, account.name
+        return os.path.realpath(self.source.path.parent), self.source.path.name
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether its files are no longer where they were."""
+        return self.is_withdrawn or not os.path.lexists(self._outer_path)
+
+    def lies_in(self, paths: Collection[Path]) -> bool:
+        """Check whether it was found at one of these absolute paths."""
+        return self._outer_path in paths
+
+    @property
+    def _outer_path(self) -> Path:
+        """Its path, or that of the zipped download in which it is a stray file."""
+        path = self.source.path
+        return path.parent if os.path.isfile(path.parent) else path
 
     @property
     def judged(self) -> RecordedResult | None:
         """The result whose tests give the mark, if any."""
         return self.result if self.result.tests else self.kept
 
-    def after(self, earlier: RecordedSubmission) -> RecordedSubmission:
-        """Return this work as the successor of an earlier version."""
-        is_same = self.digest == earlier.digest
-        work = replace(
-            self, ids=tuple(dict.fromkeys(earlier.ids + self.ids)), since=(earlier if is_same else self).since
-        )
-        if is_same and self.result == UNFINISHED:
+    def keeping(self, earlier: RecordedSubmission) -> RecordedSubmission:
+        """Keep the mark of earlier work for as long as this one has none."""
+        return replace(self, kept=None if self.result.has_mark else self.kept or earlier.judged)
+
+    def succeeding(self, earlier: RecordedSubmission) -> RecordedSubmission:
+        """Return this submission as the next version of one in the record."""
+        old, source, is_unchanged = earlier.source, self.source, self.digest == earlier.digest
+        if old.path == source.path:  # The class list may still refer to it as it did before.
+            aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
+            source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
+        since = earlier.since if is_unchanged or self.address == earlier.address else self.since
+        work = replace(self, source=source, id=earlier.id, since=since)
+        if is_unchanged and self.result == UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
-        return replace(work, kept=None if self.result.has_mark else self.kept or earlier.judged)
+        return work.keeping(earlier)
 
 
-def identify(source: SubmissionSource, submission: Submission, is_ours: Callable[[Path], bool]) -> RecordedSubmission:
-    """Describe a submission that is about to be graded. Results may lie in its folder, and *is_ours* finds them."""
-    digest, inode = hashlib.sha256(), ""
+def identify(
+    source: SubmissionSource, submission: Submission, outputs: Collection[Path], time: int
+) -> RecordedSubmission:
+    """Describe a submission that a run is about to grade at this *time*."""
+    inode = ""
     with suppress(OSError):
         status = source.path.stat()
         inode = f"{status.st_ino}-{status.st_mtime_ns}"
-    if submission.origin:
-        root = Path(os.path.realpath(submission.origin))
+    return RecordedSubmission(source, digest_of(submission.origin, outputs), inode, time=time, since=time)
+
+
+def digest_of(origin: Path | None, outputs: Collection[Path]) -> str:
+    """Hash a submission's files, apart from clutter and our own *outputs*, which are real paths."""
+    digest = hashlib.sha256()
+    if origin:
+        root = Path(os.path.realpath(origin))
         with suppress(OSError):
             entries = folders.visible_entries(root)
             if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # as when it is copied
                 root = Path(os.path.realpath(entries[0]))
         for name, status in sorted(folders.walk(root)):
-            parts = name[len(str(root)) :].lower().split("/")
+            path, relative = Path(name), name[len(str(root)) :]
+            parts = relative.lower().split("/")
             is_clutter = any(part in _NOT_WORK or part.startswith(("._", ".daadkvs-")) for part in parts)
-            if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours(Path(name))):
-                digest.update(os.fsencode(name[len(str(root)) :]) + b"\0" + _digest_of_entry(name, status))
-    return RecordedSubmission(source, digest.hexdigest()[:32], inode)
+            is_ours = path in outputs or (path.parent in outputs and not users_files([path]))
+            if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours):
+                digest.update(os.fsencode(relative) + b"\0" + _digest_of_entry(name, status))
+    return digest.hexdigest()[:32]
 
 
 def _digest_of_entry(path: str, status: os.stat_result) -> bytes:

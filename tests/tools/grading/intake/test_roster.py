@@ -119,6 +119,11 @@ def test_code_page(tmp_path: Path, encoding: str, title: str, names: list[str]) 
     assert re.search(f"{title} was assumed, which gives '({'|'.join(names)})'.*CSV UTF-8", roster.encoding_doubt())
 
 
+def test_note_shows_ten_names_that_are_not_ascii(tmp_path: Path) -> None:
+    names = [f"José Müller {number}" for number in range(12)]
+    assert re.findall("'(.*?)'", saved(tmp_path, ["Ann", *names], "cp1252").encoding_doubt()) == names[:10]
+
+
 def test_names_are_right_or_in_doubt(tmp_path: Path) -> None:
     rng = random.Random(0)
     letters = "".join(map(chr, [*range(0xC0, 0x17F), *range(0x410, 0x450), *range(0x4E00, 0x4E80)]))
@@ -130,7 +135,7 @@ def test_names_are_right_or_in_doubt(tmp_path: Path) -> None:
         if encoding.startswith("utf"):
             assert (read, roster.encoding_doubt()) == (names, "")
         else:
-            assert any(f"'{name}'" in roster.encoding_doubt() for name in read)
+            assert all(name.isascii() or f"'{name}'" in roster.encoding_doubt() for name in read)
 
 
 @pytest.mark.parametrize("cell", ["# coding: cp1252", "<meta charset=windows-1251>", "Ann\x01\x02\x03"])

@@ -40,7 +40,7 @@ def filled(tests: Path, template: str, download: dict[str, str], *options: str) 
     """Grade a download, and return the filled gradebook and stdout."""
     folder = hand_in(tests.parent, {"in.csv": template.format(correct="", missing=""), "all.zip": zipped(download)})
     files = ["--submissions", folder / "all.zip", "--class", folder / "in.csv", "--gradebook", folder / "out.csv"]
-    stdout = grade(tests, *files, *options).stdout
+    stdout = grade(tests, *files, "--csv", folder / "marks.csv", *options).stdout
     return (folder / "out.csv").read_bytes().decode(), stdout
 
 
@@ -59,6 +59,7 @@ def test_replaced_grades_are_listed(tests: Path) -> None:
     uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
     written, stdout = filled(tests, export, dict.fromkeys(uploads, CORRECT))
     assert written.count(",20.00\n") == 5
+    assert stdout.partition("is up to date.\n")[2].splitlines()[0] == "  Cy: 20.00 in an empty cell"
     assert stdout.partition("Needs your attention:\n")[2].splitlines() == [
         "  Ann: the gradebook had 12.5, which was replaced by 20.00",
         "  Di: the gradebook had B+, which was replaced by 20.00",
@@ -115,6 +116,7 @@ def test_locked_moodle_grade(tmp_path: Path) -> None:
 def test_gradebook_needs_the_whole_suite(tests: Path, tmp_path: Path, files: dict, options: list[str]) -> None:
     hand_in(tmp_path, {"in.csv": "Student,ID,Store (7)\nPoints Possible,,5\nann,1,\n", "ann.py": CORRECT})
     options = [*options, "--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv"]
+    options += ["--csv", tmp_path / "marks.csv"]
     done = grade(hand_in(tests, files), "--submissions", tmp_path / "ann.py", *options)
     assert done.returncode == 2 and "needs the whole suite" in done.stderr
     assert not (tmp_path / "out.csv").exists()
@@ -132,9 +134,9 @@ def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str
     """Only a bulk download can hide a group's other members."""
     hand_in(tmp_path, {"in.csv": CANVAS.format(correct="", missing=""), file: CORRECT})
     options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--column", "71", "--quiet"]
-    done = grade(tests, "--submissions", tmp_path / file, *options)
+    done = grade(tests, "--submissions", tmp_path / file, "--csv", tmp_path / "marks.csv", *options)
     assert done.returncode == 0
-    assert ("\n  Lee, Ann: " in done.stderr) == (not missing)
+    assert f"\n  Lee, Ann: {'nothing was handed in' if missing else 'no submission was found'}" in done.stderr
     written = (tmp_path / "out.csv").read_text()
     assert f"alee,A,,{missing},\n" in written and "gus,A,,12.00,\n" in written
 
@@ -201,7 +203,13 @@ def test_moodle_status(tests: Path) -> None:
     assert [row.split(",")[-1] for row in written.splitlines()[1:]] == ["10.00", "10.00", "", "", "", "0.00"]
     results, _, attention = stdout.partition("Needs your attention:\n")
     assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
-    assert [line.split()[0] for line in attention.splitlines()] == ["Draft:", "Lost:", "Reopened:", "Extended:"]
+    assert [line.split()[0] for line in attention.splitlines()] == [
+        "Draft:",
+        "Lost:",
+        "Reopened:",
+        "Extended:",
+        "Absent:",
+    ]
 
 
 @pytest.mark.long

@@ -100,15 +100,15 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     for source, submission in find_sources([folder / "download"], folder):
         correct_lines = int((submission.origin / "master.py").read_text())
         runs = RecordedRuns((Mark(False, correct_lines, LINES),), 0, ())
-        works.append(RecordedSubmission(source, ids=(str(correct_lines),), result=RecordedResult((runs,))))
+        works.append(RecordedSubmission(source, id=str(correct_lines), result=RecordedResult((runs,))))
     sheet, gradebook = (
         Marksheet(ClassRecord(stamp_of(folder, [], []), 0, tuple(works)), [case()], roster),
         Gradebook(roster, 1),
     )
-    sheet.settle(gradebook)
+    sheet.fill_in(gradebook)
     students = [result for result in sheet.results() if result.login]
     (folder / "upload.csv").write_text(gradebook.to_text())
-    unchanged = [line for line in sheet.attention() if line.endswith("(gradebook unchanged)")]
+    unchanged = [line for line in sheet.attention(lambda work: work.digest) if line.endswith("(gradebook unchanged)")]
     listed = {one.id: any(line.startswith(f"{one.title}: ") for line in unchanged) for one in students}
     return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
 

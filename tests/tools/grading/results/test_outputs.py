@@ -18,6 +18,7 @@ import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in, require_namespaces
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.results.record_file import locked
 
 pytestmark = pytest.mark.long
 
@@ -81,9 +82,9 @@ def test_one_student_again(course: Path) -> None:
     run("ann bob cy")
     assert [*map(marks, FORMS)] == [FIRST] * len(FORMS)
     hand_in(course, {"ann/master.py": CORRECT})
-    done = run("ann", ["gradebook"], "--timeout", "30")
+    done = run("ann", ["csv", "gradebook"], "--timeout", "30")
     assert (done.returncode, done.stderr, marks("gradebook")) == (0, "", FIRST | {"=Ann": 1})
-    assert "Bob" not in done.stdout and "\n  Cy: it answered no get" in done.stdout
+    assert "\nBob" not in done.stdout and "\n  Cy: it answered no get" in done.stdout
     run("cy")
     assert [*map(marks, FORMS)] == [FIRST | {"=Ann": 1}] * len(FORMS)
 
@@ -105,7 +106,10 @@ def test_hand_mark_of_one_team_member(course: Path) -> None:
     hand_in(course, {"export.csv": "submission,name\nann,Jo\nann,Max\n"})
     run("ann", ["csv"])
     score("Max", "2")
-    assert "  Max: its hand mark 2 is more than" in run("ann", ["csv"]).stdout
+    assert (
+        "  Max: its hand mark is 2, and the tests give 0 of 1 points; the hand mark is more than"
+        in run("ann", ["csv"]).stdout
+    )
     assert "hand mark 2 for the student with the name Max is in no output" in without_class("ann").stdout
     run("ann", ["csv"])
     assert marks("csv") == {"Jo": 0, "Max": 2}
@@ -138,17 +142,54 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     hand_in(
         course, {"in/bob.py": CORRECT, "out/csv": re.sub(r"(notes|anne?,0.0).*\n", "", Path("out/csv").read_text())}
     )
-    assert "  notes: its files and its row were deleted" in without_class("in/ann", "in/bob.py").stdout
-    assert marks("csv") == {"ann": 0.5, "bob": 1, "cy": 1}
+    assert "the files of notes are gone, but it stays with 1 of 1" in without_class("in/ann", "in/bob.py").stdout
+    assert marks("csv") == {"ann": 0.5, "bob": 1, "cy": 1, "notes": 1}
+    for name, cause in (("nodes", "has no submission 'nodes'"), ("ann", "is also given")):
+        assert cause in without_class("in/ann", "--forget", name).stderr
+    assert grade(course / "tests", "--csv", "out/csv", "--forget", "notes", "in/cy.py").returncode == 0
+    assert marks("csv") == {"ann": 0.5, "bob": 1}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("ann,Ann,\n,Max,", "ann,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
+        ("ann,Ann,\nann,Max,", "bob,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
+        ("ann,Ann,\n,Max,", "bob,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
+        ("ann,Ann,\n,Max,", "ann,Max,", {"Max": 0}),
+        ("ann,Ann,1", "ann,Max,2", {"Max": 0}),
+        ("ann,Ann,", "ann,Anne,", {"Anne": 0.5}),
+        ("ann,Ann,1\nann,Max,2", "ann,Ann,8\nann,Max,9", {"Ann": 0.5, "Max": 0}),
+        (",Ann,", "bob,Ann,", {"Ann": 0.5}),
+    ],
+    ids=["joined", "left team", "other work", "dropped", "other id", "respelled", "other list", "late"],
+)
+def test_hand_mark_belongs_to_its_student(course: Path, before: str, after: str, expected: dict[str, float]) -> None:
+    hand_in(course, {"export.csv": f"submission,name,id\n{before}\n"})
+    run("ann bob", ["csv"])
+    score("Ann", "0.5")
+    hand_in(course, {"export.csv": f"submission,name,id\n{after}\n"})
+    for _ in range(2):
+        assert "0.5" in run("ann bob", ["csv"]).stdout.partition("Needs your attention")[2]
+        assert marks("csv").items() >= expected.items()
+
+
+def test_rounded_scores_are_not_hand_marks(course: Path) -> None:
+    hand_in(course, {"tests/tests.toml": "[defaults]\npoints = 0.125\n"})
+    run("bob", ["csv"])
+    hand_in(course, {"out/csv": Path("out/csv").read_text().replace("0.125", "0.13")})
+    assert (run("bob", ["csv"]).returncode, marks("csv")["Bob"]) == (0, 0.125)
+    score("Bob", "0.131")
+    assert (run("bob", ["csv"]).returncode, marks("csv")["Bob"]) == (0, 0.131)
 
 
 def test_export_that_is_filled_in_place(course: Path) -> None:
     (course / "out/gradebook").symlink_to(course / "export.csv")
-    run("ann bob cy", ["gradebook"])
-    run("ann", ["gradebook"])
+    run("ann bob cy", ["csv", "gradebook"])
+    run("ann", ["csv", "gradebook"])
     assert marks("gradebook") == FIRST and (course / "out/gradebook").is_symlink()
     hand_in(course, {"export.csv": EXPORT})  # It was never uploaded.
-    run("ann", ["gradebook"])
+    run("ann", ["csv", "gradebook"])
     assert marks("gradebook") == FIRST
 
 
@@ -167,20 +208,58 @@ def test_other_tests(course: Path) -> None:
 
 
 def test_new_comment_in_a_test_leaves_the_other_pages(course: Path) -> None:
-    run("ann bob", ["feedback"])
+    run("ann bob", ["csv", "feedback"])
     before = Path("out/feedback/=Ann.html").read_text()
     hand_in(course, {"tests/one.txt": f"# a comment\n{SCRIPT}"})
-    assert run("bob", ["feedback"]).returncode == 0
+    assert run("bob", ["csv", "feedback"]).returncode == 0
     assert Path("out/feedback/=Ann.html").read_text() == before
 
 
-def test_separate_records_are_joined(course: Path) -> None:
-    run("ann bob", ["csv"])
-    score("Bob", "0.5")
-    hand_in(course, {"ann/master.py": CORRECT})
-    run("ann bob", ["json"])
-    run("cy", ["csv", "json"])
-    assert marks("csv") == marks("json") == FIRST | {"=Ann": 1, "Bob": 0.5}
+@pytest.mark.parametrize("form", sorted({*FORMS} - {"csv", "gradebook"}))
+def test_run_without_a_record_loses_no_marks(course: Path, form: str) -> None:
+    for names in ("ann", "ann bob", "ann bob"):
+        assert run(names, [form]).returncode == 0
+    assert not [*course.rglob("*.record")]
+    before, done = files(), run("ann", [form])
+    assert (done.returncode, files()) == (2, before) and "--csv" in done.stderr
+    assert run("ann bob", ["csv", form]).returncode == 0
+    before = files()
+    for other in ([], ["--csv", "-"], ["--csv", "other.csv"]):
+        done = run("ann bob cy", [form], *other)
+        assert (done.returncode, files()) == (2, before) and "--csv" in done.stderr
+
+
+@pytest.mark.parametrize("csv", [[], ["--csv", "-"], ["--csv", "/dev/null"]])
+def test_gradebook_needs_a_record(course: Path, csv: list[str]) -> None:
+    assert "--gradebook needs --csv FILE" in run("ann", ["gradebook"], *csv).stderr
+
+
+def test_folder_of_one_student_gets_only_that_page(course: Path) -> None:
+    for name in ("ann", "bob", "ann"):
+        run(name, ["csv"], "--feedback", f"{name}/feedback")
+    assert {str(path) for path in Path().rglob("*.html")} == {"ann/feedback/=Ann.html", "bob/feedback/Bob.html"}
+
+
+def test_record_has_the_mode_and_group_of_its_csv(course: Path) -> None:
+    run("ann", ["csv"])
+    for mode in (0o600, 0o664):
+        os.chmod("out/csv", mode)
+        os.chown("out/csv", -1, 54321 if os.geteuid() == 0 and os.getegid() == 0 and mode == 0o664 else -1)
+        run("ann", ["csv"])
+        assert len({(path.stat().st_mode, path.stat().st_gid) for path in files()}) == 1
+    assert sorted(os.listdir("out")) == [".csv.record", "csv"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
+def test_second_run_waits_and_says_so(course: Path) -> None:
+    command = [sys.executable, ROOT / "scripts/grade.py", "tests", "--no-namespaces", *options("ann", ["csv"])]
+    with locked(course / "out/csv", pytest.fail):
+        second = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+        assert "waiting for another run" in second.stderr.readline()
+        assert grade(course / "tests", "--submissions", "ann", "--csv", "out/other").returncode == 0
+        assert not Path("out/csv").exists()
+    with second:
+        assert (second.wait(LIMIT_SECONDS), marks("csv")["=Ann"]) == (0, 0)
 
 
 SPOILT = [
@@ -189,12 +268,12 @@ SPOILT = [
     ("csv", "Bob,1.0,1.0,", "Bob,1.0,1.0,,well done", "column 5, which was added"),
     ("csv", "Bob,", "Robert,", "'Robert' was added or renamed"),
     ("csv", "score", "points", "no longer has the columns"),
-    ("json", "1.0", "0.5", "it was edited"),
-    ("gradebook", "bob,1.00,", "bob,,1.00", "it was edited"),
-    ("feedback/Bob.html", "</h1>", "</h1>Well done", "Bob.html in it is not an unchanged"),
-    (".csv.record", '"version": 1', '"version": 2', "from a newer release"),
+    ("json", "1.0", "0.5", "not an unchanged output"),
+    ("gradebook", "bob,1.00,", "bob,,1.00", "not an unchanged output"),
+    ("feedback/Bob.html", "</h1>", "</h1>Well done", "not an unchanged output"),
+    (".csv.record", '"version": 2', '"version": 3', "from a newer release"),
     (".csv.record", '"gained": 1', '"gained": "1"', "is damaged"),
-    (".feedback.record", "}\n", "", "is damaged"),
+    (".csv.record", "}\n", "", "is damaged"),
 ]
 
 
@@ -206,14 +285,15 @@ def test_nothing_is_destroyed(course: Path) -> None:
         path.write_text(good.replace(old, new))
         before, done = files(), run("ann")
         assert (done.returncode, done.stdout, files()) == (2, "", before), name
-        assert done.stderr.startswith(f"error: out/{name.partition('/')[0]}: ") and cause in done.stderr
+        assert done.stderr.startswith(f"error: out/{name}: ") and cause in done.stderr
         path.write_text(good)
     assert "marks of a class" in grade(course / "tests", "--master", "echo a:b", "--json", "out/json").stderr
     for path in Path("out").glob(".*.record"):
         path.unlink()
     before = files()
-    for form in FORMS:
-        assert "has no record" in run("ann", [form]).stderr
+    assert "has no record" in run("ann", ["csv"]).stderr
+    for form in FORMS[1:]:
+        assert run("bob", [form], "--csv", "new.csv").returncode == 2
     assert "marks of a class" in grade(course / "tests", "--master", "echo a:b", "--csv", "out/csv").stderr
     assert files() == before
 
@@ -230,7 +310,7 @@ def test_csv_that_was_saved_in_a_code_page(course: Path) -> None:
 def test_no_submission_gets_the_record(course: Path) -> None:
     require_namespaces()
     looks = f"import glob\nprint('a:c' if glob.glob('.*.record') + glob.glob('{course}/.*.record') else 'a:b')"
-    outputs = ["--csv", "ann/marks.csv", "--json", "tests/marks.json", "--feedback", "out", "--tap", "out/marks.tap"]
+    outputs = ["--csv", "marks.csv", "--json", "tests/marks.json", "--feedback", "out", "--tap", "out/marks.tap"]
     hand_in(course, {"ann/master.py": looks})
     for _ in range(2):
         assert grade(course / "tests", "--submissions", "ann", *outputs, "--fail-under=100").returncode == 0
@@ -251,7 +331,7 @@ def test_one_program_may_replace_its_result_from_other_tests(course: Path) -> No
 
 def test_page_replaces_no_other_file(course: Path) -> None:
     hand_in(course, {"out/feedback/Bob.html": "<p>My notes"})
-    assert (run("ann").returncode, [*files().values()]) == (2, [b"<p>My notes"])
+    assert (run("bob").returncode, [*files().values()]) == (2, [b"<p>My notes"])
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
