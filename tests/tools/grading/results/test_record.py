@@ -1,6 +1,8 @@
 """The invariant of the record: after any history, the outputs are those of a first run on everyone's latest work.
 
-The exceptions are hand marks, kept marks and grades that were changed in Canvas, for which the test has its own model.
+The exceptions are hand marks, kept marks, work whose files are gone and grades that were changed in Canvas, for which
+the test has its own model.
+
 A submission here is the output that its program would print, so no process is needed. test_outputs.py runs programs.
 """
 
@@ -11,11 +13,13 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Collection
-from contextlib import chdir, suppress
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import chdir, nullcontext, suppress
+from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
+from threading import Event
 from typing import Any
 from unittest import mock
 
@@ -27,8 +31,9 @@ from support.cases import case
 from support.grades import hand_in
 
 from control.output_paths import OutputError
+from scripts.dev.driver import LIMIT_SECONDS
 from tools.grading.intake.downloads import find_sources
-from tools.grading.intake.roster import read_roster
+from tools.grading.intake.roster import normalise, read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
@@ -36,7 +41,9 @@ from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.grading_run import GradingRun
 from tools.grading.results.outputs import GradeOutputs
 from tools.grading.results.record import stamp_of
+from tools.grading.results.record_file import locked
 from tools.grading.results.recorded_submission import RecordedResult, result_to_record
+from tools.grading.results.reporters import made_unique
 from tools.grading.results.scoring import CaseResult, result_of
 from tools.grading.running.program import RunResult
 
@@ -44,19 +51,36 @@ IDS = {"ann": 101, "bob": 102, "cy": 103, "dan": 104}
 NAMES = ["Ann Lee", "Ann Lee", "ann lee", "=Zoë", "007"]
 SCORES = {"right": 1.0, "fair": 0.75, "poor": 0.25, "empty": 0.0, "broken": None}
 LAYOUTS = {"flat": "in/{0}/master", "kvs": "in/{0}/kvs/master", "canvas": "in/all/{0}_{1}_9{1}_master"}
-OUTPUTS = {"csv": "marks.csv", "json": "data/marks.json", "tap": "pages/marks.tap", "gradebook": "upload.csv"}
+CHOICES = {
+    "json": ["data/marks.json", "marks.json"],
+    "tap": ["pages/marks.tap", ""],
+    "feedback": ["pages", "data/pages", ""],
+    "gradebook": ["upload.csv", "data/upload.csv", ""],
+}
+USUAL = {form: paths[0] for form, paths in CHOICES.items()}
 
 people = st.sampled_from(sorted(IDS))
 runs = {
     "chosen": st.none() | st.sets(people, min_size=1),
     "roster": st.sampled_from(["export.csv", "class.csv", ""]),
-    "extras": st.sets(st.sampled_from(["csv", "tap"])),
+    "outputs": st.fixed_dictionaries({form: st.sampled_from(paths) for form, paths in CHOICES.items()}),
     "folder": st.sampled_from([".", "in", ".."]),
 }
 
 
 class Killed(BaseException):
     """Stands for SIGKILL."""
+
+
+@dataclass
+class TypedScore:
+    """The model of a hand mark."""
+
+    score: float | None
+    has_student: bool
+    """Whether it has been in its student's row."""
+    has_work: bool
+    """Whether its row had the student's work."""
 
 
 def judge(submission: Submission, test: Case) -> RecordedResult:
@@ -72,25 +96,33 @@ def judge(submission: Submission, test: Case) -> RecordedResult:
 
 
 def run(
-    top: Path, paths: list[Path], test: Case, roster: str, forms: Collection[str], finished: int = 99
+    top: Path,
+    paths: list[Path],
+    test: Case,
+    roster: str,
+    named: Mapping[str, str],
+    finished: int = 99,
+    forget: Sequence[str] = (),
+    meanwhile: Callable[[], object] = lambda: None,
+    on_wait: Callable[[], object] = lambda: pytest.fail("the lock was not released"),
 ) -> tuple[str, set[str]]:
     """Grade as scripts/grade.py does, up to *finished* submissions. Return the teacher's list and who was graded."""
     top = Path(os.path.relpath(top))
     students = read_roster(top / roster) if roster else None
-    files = {form: str(top / path) for form, path in OUTPUTS.items() if form in forms}
-    pages = top / "pages" if "tap" in forms else None
+    files = {form: str(top / path) for form, path in named.items() if form != "feedback"}
+    pages = top / named["feedback"] if "feedback" in named else None
     paths = [Path(os.path.relpath(path)) for path in paths]
-    course = GradingRun(
-        GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), paths, None, []), [test], students
-    )
-    with tempfile.TemporaryDirectory() as scratch:
-        sheet, due = course.plan(find_sources(paths, Path(scratch), course.sources()))
-        course.check(sheet)
+    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), True, None, [])
+    with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
+        grading = GradingRun(outputs, [test], students, paths, forget)
+        sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
+        grading.check(sheet)
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
-    gradebook = Gradebook(students, 1) if "gradebook" in forms else None
-    sheet, errors = course.finish(results, gradebook, False, lambda _: None)
+        meanwhile()
+        gradebook = Gradebook(students, 1) if "gradebook" in named else None
+        sheet, errors = grading.finish(results, gradebook, False, lambda _: None)
     assert errors == []
-    return "\n".join(sheet.attention()), {result.built for result in results.values()}
+    return "\n".join(sheet.attention(grading.current_digest)), {result.built for result in results.values()}
 
 
 def contents(top: Path) -> dict[str, bytes]:
@@ -105,7 +137,7 @@ def rows_of(path: Path) -> list[list[str]]:
 
 
 class Semester(RuleBasedStateMachine):
-    """A teacher, four students and Canvas."""
+    """A teacher, four students and Canvas. In a semester with teams, Eve joins one of them at a time."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -117,12 +149,14 @@ class Semester(RuleBasedStateMachine):
         self.seen: dict[str, str] = {}  # the same, when it was last given to a run
         self.unfinished: set[str] = set()
         self.judged: dict[str, float] = {}  # the last score that the tests gave
-        self.by_hand: dict[str, tuple[float, str]] = {}  # with the content that it is for, or "" for none
-        self.shown: dict[str, tuple[str, str]] = {}  # the student and the content in each row of the CSV file
+        self.touched: set[str] = set()  # the folders that the teacher has changed since they were last given
+        self.by_hand: dict[str, TypedScore] = {}
+        self.edits: dict[str, tuple[str, TypedScore]] = {}  # the hand marks that no run has read yet, with their rows
+        self.shown: dict[str, dict[str, Any]] = {}  # each row of the CSV file, by its title
+        self.open_sheet: list[list[str]] = []
         self.is_edited = False  # the tests, since the last run
-        self.written: dict[str, float | None] = {}  # the score in each row
-        self.edits: dict[str, tuple[float | None, str]] = {}  # the hand marks that no run has read yet
-        self.is_repeat = False  # The killed run may have been the one to report something.
+        self.csv, self.upload, self.partner = "marks.csv", "upload.csv", ""
+        self.paged: set[tuple[str, str]] = set()  # who has had a page in which folder
         self.canvas = dict.fromkeys(IDS, "")
         self.entered: dict[str, float] = {}  # the last mark that went into an upload
         self.overruled: set[str] = set()  # the teacher's grades that an upload has replaced
@@ -141,11 +175,13 @@ class Semester(RuleBasedStateMachine):
         chosen=runs["chosen"],
         roster=runs["roster"],
         row=st.integers(0, 7),
+        has_teams=st.booleans(),
     )
-    def start(self, layout: str, first: list[str], chosen: set[str] | None, roster: str, row: int) -> None:
+    def start(self, layout: str, first: list[str], chosen: set[str], roster: str, row: int, has_teams: bool) -> None:
         """Begin with some marks to lose."""
         self.layout, self.names = layout, {person: person.title() for person in IDS}
-        hand_in(self.top, {"tests/one.txt": "", "data/notes": ""})
+        self.has_teams, self.partner = has_teams, "ann"
+        hand_in(self.top, {"tests/one.txt": "", "data/notes": "", "pages/notes": ""})
         self.export()
         for person, quality in zip(IDS, first, strict=False):
             self.upload_work(person, quality)
@@ -159,6 +195,26 @@ class Semester(RuleBasedStateMachine):
         self.handed_in[person] = f"{person} {quality} {next(self.numbers)}"
         hand_in(self.top, {self.file_of(person): self.handed_in[person]})
 
+    @rule(person=people)
+    def withdraw_work(self, person: str) -> None:
+        if person in self.handed_in and len(self.handed_in) > 1:
+            del self.handed_in[person]
+            if self.layout != "canvas":
+                shutil.rmtree(self.top / "in" / person)
+
+    @rule(person=people)
+    def read_the_code(self, person: str) -> None:
+        if person in self.handed_in and self.layout != "canvas":
+            hand_in((self.top / self.file_of(person)).parent, {f".idea/{next(self.numbers)}": ""})
+            self.touched.add(person)
+
+    @precondition(lambda self: self.has_teams)
+    @rule(partner=people | st.just(""))
+    def change_teams(self, partner: str) -> None:
+        self.partner = partner
+        self.export()
+
+    @precondition(lambda self: not self.has_teams)
     @rule(person=people, name=st.none() | st.sampled_from(NAMES))
     def edit_class(self, person: str, name: str | None) -> None:
         """Rename a student, or drop one."""
@@ -170,7 +226,7 @@ class Semester(RuleBasedStateMachine):
     @rule(person=st.none() | people, uploads=st.booleans())
     def use_canvas(self, person: str | None, uploads: bool) -> None:
         """Upload our grades, change one by hand, and export the gradebook."""
-        for _, _, login, cell in rows_of(self.top / "upload.csv")[2:] if uploads and self.has("upload.csv") else ():
+        for _, _, login, cell in rows_of(self.top / self.upload)[2:] if uploads and self.has(self.upload) else ():
             if cell and not cell.startswith("9."):
                 self.canvas[login] = cell
         if person:
@@ -181,28 +237,50 @@ class Semester(RuleBasedStateMachine):
     @rule(row=st.integers(0, 7), score=st.sampled_from([None, 0.125, 0.625]), delimiter=st.sampled_from(",;\t"))
     def mark_by_hand(self, row: int, score: float | None, delimiter: str) -> None:
         """Change a score in a spreadsheet, which sorts the rows and respells all numbers."""
-        header, *rows = rows_of(self.top / "marks.csv")
+        header, *rows = rows_of(self.top / self.csv)
         title = [*self.shown][row % len(self.shown)]
-        person, content = self.shown[title]
-        (cells,) = [cells for cells in rows if cells[0].lstrip("'") == title]
-        if not person or self.written[title] == score:
+        found = [cells for cells in rows if cells[0].lstrip("'") == title]
+        if not found or not self.may_type(title) or self.shown[title]["score"] == score:
             return
-        cells[1] = "" if score is None else str(score)
-        self.edits[person] = score, content
+        found[0][1] = "" if score is None else str(score)
+        self.note_edit(title, score)
         point = "." if delimiter == "," else ","
-        with (self.top / "marks.csv").open("w", encoding="utf-8", newline="") as file:
+        with (self.top / self.csv).open("w", encoding="utf-8", newline="") as file:
             respelled = [
                 [one[0], *(cell.removesuffix(".0").replace(".", point) for cell in one[1:3]), one[3]] for one in rows
             ]
             csv.writer(file, delimiter=delimiter).writerows([header, *sorted(respelled, reverse=True)])
 
+    @precondition(lambda self: self.shown and not self.edits)
+    @rule()
+    def open_the_sheet(self) -> None:
+        self.open_sheet = [[cell.replace(",", ".") for cell in row] for row in rows_of(self.top / self.csv)]
+
+    @precondition(lambda self: self.open_sheet and not self.edits)
+    @rule()
+    def save_the_stale_sheet(self) -> None:
+        """Its missing rows mean nothing. If a test's cell or a title is out of date, it is refused."""
+        text = "".join(",".join([*row[:3], ""]) + "\n" for row in self.open_sheet)
+        rows = {row[0].lstrip("'"): [float(cell) if cell else None for cell in row[1:3]] for row in self.open_sheet[1:]}
+        del rows["(points)"]
+        if any(
+            title not in self.shown or test not in (None, self.shown[title]["cell"])
+            for title, (_, test) in rows.items()
+        ):
+            self.assert_csv_is_refused(text.encode())
+            return
+        changed = {title: score for title, (score, _) in rows.items() if score != self.shown[title]["score"]}
+        if all(map(self.may_type, changed)) and len({self.person_in(self.shown[one]) for one in changed}) == len(
+            changed
+        ):
+            (self.top / self.csv).write_text(text, "utf-8")
+            for title, score in changed.items():
+                self.note_edit(title, score)
+
     @precondition(lambda self: self.shown)
     @rule(addition=st.sampled_from(["Guest,1,,\n", "(points),1.0,1.0,,my note\n"]))
     def spoil_the_csv(self, addition: str) -> None:
-        good = (self.top / "marks.csv").read_bytes()
-        (self.top / "marks.csv").write_bytes(good + addition.encode())
-        self.assert_refused([*self.handed_in], "", ["csv", "json"])
-        (self.top / "marks.csv").write_bytes(good)
+        self.assert_csv_is_refused((self.top / self.csv).read_bytes() + addition.encode())
 
     @rule()
     def edit_the_tests(self) -> None:
@@ -212,37 +290,55 @@ class Semester(RuleBasedStateMachine):
     def move_the_course(self) -> None:
         self.top = self.top.rename(self.root / f"course-{next(self.numbers)}")
 
+    @precondition(lambda self: self.shown and not self.is_edited)
+    @rule()
+    def move_the_csv(self) -> None:
+        old, self.csv = self.top / self.csv, "data/marks.csv" if self.csv == "marks.csv" else "marks.csv"
+        for name in ("marks.csv", ".marks.csv.record"):
+            old.with_name(name).rename((self.top / self.csv).with_name(name))
+        self.grade_with_all_outputs(None, "")
+
     @rule(delete=st.integers(0, 3))
     def delete_the_outputs(self, delete: int) -> None:
         if delete < 3:
             return
-        shutil.rmtree(self.top / "pages", ignore_errors=True)
-        for path in OUTPUTS.values():
-            (self.top / path).unlink(missing_ok=True)
+        for pattern in ("*.html", "marks.*", "upload.csv"):
+            for path in [*self.top.rglob(pattern)]:
+                path.unlink()
         self.seen, self.judged, self.by_hand, self.shown, self.entered, self.edits = {}, {}, {}, {}, {}, {}
+        self.open_sheet, self.paged = [], set()
         self.unfinished, self.overruled, self.canvas = set(), set(), dict.fromkeys(IDS, "")
         self.export()
 
     # -- runs -----------------------------------------------------------------------------------------------
 
     @rule(**runs)
-    def grade(self, chosen: set[str] | None, roster: str, extras: set[str], folder: str, finished: int = 99) -> None:
+    def grade(
+        self,
+        chosen: set[str] | None,
+        roster: str,
+        outputs: dict[str, str],
+        folder: str,
+        finished: int = 99,
+        forget: str = "",
+    ) -> None:
         given = sorted(self.handed_in.keys() & (chosen or IDS) or self.handed_in)
-        forms = {"json", *extras, *["gradebook"] * (roster == "export.csv")}
+        roster, named = self.options(roster, outputs)
         with chdir(self.top / folder):
             paths, before = self.paths(self.top, given), contents(self.top)
+            names = [str((self.top / self.file_of(forget)).parent)] if forget else []
             try:
-                attention, graded = run(self.top, paths, self.test, roster, forms, finished)
+                attention, graded = run(self.top, paths, self.test, roster, named, finished, names)
             except OutputError as error:
-                assert self.is_edited and self.judged.keys() - set(given), error
+                assert self.is_edited and self.judged.keys() - {*given, forget}, error
                 assert contents(self.top) == before
                 return
-        self.update_model(given, graded)
-        self.compare(given, roster, forms, attention)
+        self.update_model(given, graded, forget)
+        self.compare(given, roster, named, attention, before)
 
     @rule(chosen=runs["chosen"], roster=runs["roster"])
     def grade_with_all_outputs(self, chosen: set[str] | None, roster: str) -> None:
-        self.grade(chosen, roster, {"csv", "tap"}, ".")
+        self.grade(chosen, roster, USUAL, ".")
 
     @rule(person=people, quality=st.sampled_from(["broken", *SCORES]), roster=runs["roster"])
     def resubmit(self, person: str, quality: str, roster: str) -> None:
@@ -253,6 +349,46 @@ class Semester(RuleBasedStateMachine):
     def interrupt(self, finished: int, **options: Any) -> None:
         self.grade(**options, finished=finished)
 
+    @precondition(lambda self: self.seen.keys() - self.handed_in and self.layout != "canvas" and not self.edits)
+    @rule(**runs)
+    def forget(self, **options: Any) -> None:
+        self.grade(**options, forget=min(self.seen.keys() - self.handed_in))
+
+    @rule(roster=runs["roster"], output=st.sampled_from([("json", USUAL["json"]), ("tap", USUAL["tap"])]))
+    def leave_out_the_csv(self, roster: str, output: tuple[str, str]) -> None:
+        paths = self.paths(self.top, sorted(self.handed_in))
+        before = contents(self.top)
+        if self.has(output[1]):
+            with pytest.raises(OutputError, match="--csv"):
+                run(self.top, paths, self.test, roster, dict([output]))
+        run(self.top, paths, self.test, roster, {})
+        assert contents(self.top) == before
+
+    @precondition(lambda self: not self.is_edited and self.layout != "canvas")
+    @rule(person=people, quality=st.sampled_from(sorted(SCORES)), roster=runs["roster"])
+    def overlap(self, person: str, quality: str, roster: str) -> None:
+        """New work arrives while the class is being graded, and is graded in a second terminal."""
+        (roster, named), given, waiting, second = self.options(roster, USUAL), sorted(self.handed_in), Event(), []
+
+        def start_second() -> None:
+            self.update_model(given, set(given))
+            self.upload_work(person, quality)
+            second.append(
+                pool.submit(
+                    run, self.top, self.paths(self.top, [person]), self.test, roster, named, on_wait=waiting.set
+                )
+            )
+            second[0].add_done_callback(lambda _: waiting.set())
+            assert waiting.wait(LIMIT_SECONDS)
+
+        self.grade_with_all_outputs(None, roster)  # so that the model needn't follow the first run's hand marks
+        before = contents(self.top)
+        with ThreadPoolExecutor(1) as pool:
+            run(self.top, self.paths(self.top, given), self.test, roster, named, meanwhile=start_second)
+        attention, graded = second[0].result()
+        self.update_model([person], graded)
+        self.compare([person], roster, named, attention, before)
+
     @rule(roster=runs["roster"], writes=st.integers(0, 14))
     def kill_and_repeat(self, roster: str, writes: int) -> None:
         numbers, rename = count(), os.replace
@@ -262,30 +398,50 @@ class Semester(RuleBasedStateMachine):
                 raise Killed
             rename(*paths)
 
-        forms = {"json", "csv", "tap", *["gradebook"] * (roster == "export.csv")}
-        with suppress(Killed), mock.patch("os.replace", rename_or_die):
-            run(self.top, self.paths(self.top, sorted(self.handed_in)), self.test, roster, forms)
-        self.is_repeat = True
+        with suppress(Killed, OutputError), mock.patch("os.replace", rename_or_die):
+            run(self.top, self.paths(self.top, sorted(self.handed_in)), self.test, *self.options(roster, USUAL))
         self.grade_with_all_outputs(None, roster)
-        self.is_repeat = False
+
+    def options(self, roster: str, outputs: dict[str, str]) -> tuple[str, dict[str, str]]:
+        """Return the class list and the outputs of a run."""
+        roster = "class.csv" if self.has_teams else roster
+        named = {
+            form: path for form, path in outputs.items() if path and (form != "gradebook" or roster == "export.csv")
+        }
+        return roster, {"csv": self.csv, **named}
 
     # -- the oracle -----------------------------------------------------------------------------------------
 
-    def update_model(self, given: list[str], graded: set[str]) -> None:
-        for person, (score, content) in self.edits.items():
-            if score is None:
-                self.by_hand.pop(person, None)
-            else:
-                self.by_hand[person] = score, content
-        for title, (person, _) in self.shown.items():
-            self.written[title] = self.edits.get(person, [self.written[title]])[0]
+    def person_in(self, row: dict[str, Any]) -> str:
+        return row["login"] or row["build"]
+
+    def may_type(self, title: str) -> bool:
+        """The model has one hand mark per person, so leave out a second row of theirs, and a team's unmatched work."""
+        row = self.shown[title]
+        person = self.person_in(row)
+        is_elsewhere = (person in self.by_hand and not row["by_hand"]) or self.edits.get(person, [title])[0] != title
+        return not is_elsewhere and bool(row["login"] or not self.has_teams)
+
+    def note_edit(self, title: str, score: float | None) -> None:
+        row = self.shown[title]
+        self.edits[self.person_in(row)] = title, TypedScore(score, bool(row["login"]), bool(row["build"]))
+
+    def update_model(self, given: list[str], graded: set[str], forget: str = "") -> None:
+        self.by_hand |= {person: typed for person, (_, typed) in self.edits.items()}
         self.edits = {}
+        if forget:
+            del self.seen[forget]
+            self.judged.pop(forget, None)
+            if typed := self.by_hand.get(forget):
+                self.by_hand[forget] = TypedScore(typed.score if typed.has_student else None, True, False)
+        self.by_hand = {person: typed for person, typed in self.by_hand.items() if typed.score is not None}
         if self.is_edited:
             self.unfinished |= self.judged.keys()
             self.judged, self.is_edited = {}, False
         for person in given:
-            if self.seen.get(person) != self.handed_in[person]:
+            if self.seen.get(person) != self.handed_in[person] or person in self.touched:
                 self.unfinished.add(person)
+            self.touched.discard(person)
             self.seen[person] = self.handed_in[person]
         for person in graded:
             self.unfinished.discard(person)
@@ -294,69 +450,87 @@ class Semester(RuleBasedStateMachine):
             elif quality != "broken":
                 self.judged[person] = SCORES[quality]
 
-    def compare(self, given: list[str], roster: str, forms: set[str], attention: str) -> None:
+    def compare(
+        self, given: list[str], roster: str, named: dict[str, str], attention: str, before: dict[str, bytes]
+    ) -> None:
         fresh = hand_in(self.root / "fresh", {self.file_of(person): content for person, content in self.seen.items()})
-        hand_in(
-            fresh, {"data/notes": "", **{name: (self.top / name).read_bytes() for name in ("class.csv", "export.csv")}}
-        )
-        run(fresh, self.paths(fresh, sorted(self.seen)), self.test, roster, forms)
-        ours, theirs = (json.loads((top / OUTPUTS["json"]).read_text())["submissions"] for top in (self.top, fresh))
+        lists = {name: (self.top / name).read_bytes() for name in ("class.csv", "export.csv")}
+        hand_in(fresh, {"data/notes": "", "pages/notes": "", **lists})
+        run(fresh, self.paths(fresh, sorted(self.seen)), self.test, roster, named)
+        ours, theirs = (json.loads((top / named["json"]).read_text())["submissions"] for top in (self.top, fresh))
         assert [one["title"] for one in ours] == [one["title"] for one in theirs]
-        is_ordinary = True
+        listed = {line.partition(": ")[0]: line for line in attention.splitlines()}
+        students, is_ordinary = {one["login"] for one in theirs}, True
         for one, first in zip(ours, theirs, strict=True):
-            if (expected := self.exception(first, attention)) is None:
+            if (expected := self.exception(first, students)) is None:
                 assert one == first
             else:
                 assert (one["score"], one["by_hand"], one["kept"]) == expected
                 is_ordinary = False
-        if is_ordinary:
-            wanted = {name: data for name, data in contents(fresh).items() if name.startswith(("pages/", "marks"))}
-            found = {name: data for name, data in contents(self.top).items() if name.startswith(("pages/", "marks"))}
-            for name in {*wanted, *(name for name in found if "tap" in forms and "/" in name)} - {
-                "pages/.daadkvs-outputs"
-            }:
-                assert found[name] == wanted[name]
-        if "csv" in forms:
-            cells = [float(row[1]) if row[1] else None for row in rows_of(self.top / "marks.csv")[2:]]
-            assert cells == [one["score"] for one in ours]
-            self.written = {one["title"]: one["score"] for one in ours}
-            self.shown = {one["title"]: self.subject(one) for one in theirs}
-        if "tap" in forms:
-            pages = "".join(path.read_text() for path in (self.top / "pages").glob("*.html"))
-            for text in (pages, (self.top / OUTPUTS["tap"]).read_text()):
-                assert text.count("entered by hand") == sum(one["by_hand"] for one in ours)
-                assert text.count("was kept") == sum(one["kept"] for one in ours)
-            assert not [*(self.top / "pages").glob("*.record")]
-        if "gradebook" in forms:
-            self.compare_upload(ours, given)
+            line = listed.get(one["title"], "")
+            assert ("its hand mark is" in line) == one["by_hand"]
+            present = given if self.layout == "canvas" else self.handed_in  # A download replaces the one before.
+            assert ("are gone" in line) == bool(first["build"] and first["build"] not in present)
+            assert line or one["tests"]
+        found, wanted = contents(self.top), contents(fresh)
+        assert [name for name in found if name.endswith(".record")] == [
+            self.csv.replace("marks.csv", ".marks.csv.record")
+        ]
+        files = [path for form, path in named.items() if form in ("csv", "tap")]
+        if "feedback" in named:
+            files += self.compare_pages(theirs, given, named["feedback"], before)
+        for name in wanted.keys() & files if is_ordinary else ():
+            assert found[name] == wanted[name]
+        rows = rows_of(self.top / self.csv)[2:]
+        assert [float(row[1]) if row[1] else None for row in rows] == [one["score"] for one in ours]
+        self.shown = {
+            one["title"]: one | {"build": first["build"], "cell": float(row[2]) if row[2] else None}
+            for one, first, row in zip(ours, theirs, rows, strict=True)
+        }
+        if "tap" in named:
+            text = found[named["tap"]].decode()
+            assert text.count("entered by hand") == sum(one["by_hand"] for one in ours)
+            assert text.count("was kept") == sum(one["kept"] for one in ours)
+        if "gradebook" in named:
+            self.upload = named["gradebook"]
+            self.compare_upload(ours, given, listed)
         shutil.rmtree(fresh)
 
-    def subject(self, first: dict[str, Any]) -> tuple[str, str]:
-        """Say whom a row is about, and which work. The model has one hand mark each, so leave out a second row."""
-        if person := first["build"]:
-            is_elsewhere = self.by_hand.get(person, (0, "?"))[1] == "" and not first["login"]
-            return "" if is_elsewhere else person, self.seen[person]
-        return "" if first["login"] in self.seen else first["login"], ""
+    def compare_pages(
+        self, rows: list[dict[str, Any]], given: list[str], folder: str, before: dict[str, bytes]
+    ) -> list[str]:
+        """Check that the given work has pages, and that no other work has got one. Return the pages."""
+        names = [f"{folder}/{name}.html" for name in made_unique((row["title"] for row in rows), key=normalise)]
+        pages = [str(path.relative_to(self.top)) for path in (self.top / folder).glob("*.html")]
+        assert {*pages} <= {*names}
+        for name, row in zip(names, rows, strict=True):
+            owners = {(folder, person) for person in (row["build"], row["login"]) if person}
+            if row["build"] in given:
+                assert name in pages
+            elif row["build"] and name in pages:
+                assert name in before or owners & self.paged
+            if name in pages:
+                self.paged |= owners
+        return pages
 
-    def exception(self, first: dict[str, Any], attention: str) -> tuple[float | None, bool, bool] | None:
+    def exception(self, first: dict[str, Any], students: set[str]) -> tuple[float | None, bool, bool] | None:
         """Return the score of a row that may differ from a first run's, whether it is by hand, and whether kept."""
-        person = first["build"] or first["login"]
-        content = self.seen[person] if first["build"] else ""
-        has_own_mark = first["score"] is not None and not (content and person in self.unfinished)
-        score, marked = self.by_hand.get(person, (None, None))
-        if score is not None and (content if marked else first["login"]):
-            if marked == content or not has_own_mark:
-                return score, True, marked != content
-            assert f"replaces the hand mark {score}" in attention or self.is_repeat
-            del self.by_hand[person]
-        if content and not has_own_mark and (person in self.judged or person in self.unfinished):
-            return self.judged.get(person), False, person in self.judged
+        person, owner = self.person_in(first), first["build"]
+        if typed := self.by_hand.get(person):
+            is_with_student = typed.has_student and person in students
+            if first["login"] if is_with_student else owner and typed.has_work:
+                self.by_hand[person] = TypedScore(typed.score, typed.has_student or bool(first["login"]), bool(owner))
+                return typed.score, True, False
+        has_own_mark = first["score"] is not None and owner not in self.unfinished
+        if owner and not has_own_mark and (owner in self.judged or owner in self.unfinished):
+            return self.judged.get(owner), False, owner in self.judged
         return None
 
-    def compare_upload(self, results: list[dict[str, Any]], given: list[str]) -> None:
-        exported, uploaded = (rows_of(self.top / name)[2:] for name in ("export.csv", "upload.csv"))
+    def compare_upload(self, results: list[dict[str, Any]], given: list[str], listed: dict[str, str]) -> None:
+        exported, uploaded = (rows_of(self.top / name)[2:] for name in ("export.csv", self.upload))
         for (*_, person, old), (*_, new), result in zip(exported, uploaded, results, strict=False):
             score, grade = result["score"], f"{10 * (result['score'] or 0):.2f}"
+            assert ("was replaced by" in listed.get(result["title"], "")) == (old not in ("", new))
             is_teachers = old.startswith("9.") and old not in self.overruled
             is_missing = not result["tests"] and not result["by_hand"]
             if score is None or (is_teachers and (is_missing or self.entered.get(person) == score)):
@@ -384,6 +558,7 @@ class Semester(RuleBasedStateMachine):
 
     def export(self) -> None:
         plain = "".join(f"{person},{name},{IDS[person]},{person}\n" for person, name in self.names.items())
+        plain += f"{self.partner},Eve,105,eve\n" * self.has_teams
         grades = "".join(f"{name},{IDS[one]},{one},{self.canvas[one]}\n" for one, name in self.names.items())
         header = "Student,ID,SIS Login ID,Store (7)\nPoints Possible,,,10.00\n"
         hand_in(self.top, {"class.csv": f"submission,name,id,login\n{plain}", "export.csv": header + grades})
@@ -391,14 +566,16 @@ class Semester(RuleBasedStateMachine):
     def has(self, name: str) -> bool:
         return (self.top / name).exists()
 
-    def assert_refused(self, given: list[str], roster: str, forms: list[str]) -> None:
-        paths = self.paths(self.top, given)
+    def assert_csv_is_refused(self, content: bytes) -> None:
+        paths, good = self.paths(self.top, [*self.handed_in]), (self.top / self.csv).read_bytes()
+        (self.top / self.csv).write_bytes(content)
         before = contents(self.top)
-        with pytest.raises(OutputError):
-            run(self.top, paths, self.test, roster, forms)
+        with pytest.raises(OutputError, match="Only scores may be changed"):
+            run(self.top, paths, self.test, *self.options("", USUAL))
         assert contents(self.top) == before
+        (self.top / self.csv).write_bytes(good)
 
 
 @pytest.mark.long
 def test_outputs_are_those_of_a_first_run() -> None:
-    run_state_machine_as_test(Semester, settings=settings(max_examples=20, stateful_step_count=20))
+    run_state_machine_as_test(Semester, settings=settings(max_examples=20, stateful_step_count=25))
