@@ -30,16 +30,30 @@ from tools.grading.running import folders
 
 pytestmark = pytest.mark.long
 
-DEPTH = 1200
-"""More than Python's recursion limit. With names of one byte, the path still fits into PATH_MAX."""
+RECURSION_LIMIT = 200
+DEPTH = RECURSION_LIMIT + 20
+"""With names of one byte, the path still fits into PATH_MAX."""
+
+_LOWER_THE_LIMIT = f"""
+import runpy, sys
+sys.path.insert(0, {str(ROOT)!r})
+from tools.grading.running import workers
+lower = "import sys; sys.setrecursionlimit({RECURSION_LIMIT})"
+workers._BOOTSTRAP = lower + workers._BOOTSTRAP
+exec(lower)
+del sys.argv[:2]
+runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+LOW_LIMIT = (sys.executable, "-c", _LOWER_THE_LIMIT)
+"""Runs the grader and its workers with that limit, since the time for nested folders is quadratic in DEPTH."""
 
 DEEP = "d/" * DEPTH + "f"
 TOO_LONG = f"{'d' * 255}/" * 20 + "f"
 
 
-def nesting(name: str = "d") -> str:
+def nesting(name: str = "d", depth: int = DEPTH) -> str:
     """Return a correct program that also nests folders."""
-    return f"import os\nfor _ in range({DEPTH}):\n    os.mkdir({name!r})\n    os.chdir({name!r})\n{CORRECT}"
+    return f"import os\nfor _ in range({depth}):\n    os.mkdir({name!r})\n    os.chdir({name!r})\n{CORRECT}"
 
 
 @pytest.fixture
@@ -60,8 +74,8 @@ def grade_class(tests: Path, bob: str, *options: str, **keywords):
     return result, done.returncode, done.stderr
 
 
-def assert_all_pass(tests: Path, bob: str, *options: str) -> None:
-    result, status, errors = grade_class(tests, bob, *options)
+def assert_all_pass(tests: Path, bob: str, *options: str, **keywords) -> None:
+    result, status, errors = grade_class(tests, bob, *options, **keywords)
     assert (result["score"], status, errors) == (2, 0, "")
     assert not [*tests.parent.glob("daadkvs-grade-*")]
 
@@ -69,19 +83,19 @@ def assert_all_pass(tests: Path, bob: str, *options: str) -> None:
 @pytest.mark.parametrize("length", [1, 255])
 def test_program_nests_folders(length, tests):
     hand_in(tests.parent, {"bob/master.py": nesting("d" * length)})
-    assert_all_pass(tests, "bob")
+    assert_all_pass(tests, "bob", wrapper=LOW_LIMIT)
 
 
 def test_build_nests_folders(tests):
     hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting()})
     hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
-    assert_all_pass(tests, "bob", "--python", sys.executable)
+    assert_all_pass(tests, "bob", "--python", sys.executable, wrapper=LOW_LIMIT)
 
 
 def test_build_leaves_too_long_a_path(tests):
-    hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting("d" * 10)})
+    hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting("d" * 30)})
     hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
-    result, status, errors = grade_class(tests, "bob", "--csv", tests.with_name("marks.csv"))
+    result, status, errors = grade_class(tests, "bob", "--csv", tests.with_name("marks.csv"), wrapper=LOW_LIMIT)
     problem = f"its build ({sys.executable} nest) nested folders so deeply that a path is too long"
     assert (result["problem"], result["tests"], status) == (problem, [], 2)
     assert errors == f"error: {tests.with_name('bob')}: {problem}\n"
@@ -106,13 +120,13 @@ def test_special_files_among_uploads(tests):
 
 def test_deep_archive(tests):
     hand_in(tests.parent, {"bob.zip": zipped({"master.py": CORRECT, DEEP: ""})})
-    assert_all_pass(tests, "bob.zip")
+    assert_all_pass(tests, "bob.zip", wrapper=LOW_LIMIT)
 
 
 def test_deep_folder(tests):
     bob = hand_in(tests.with_name("bob"), {"master.py": CORRECT})
     subprocess.run([sys.executable, "-c", nesting()], cwd=bob, check=True, stdout=subprocess.DEVNULL)
-    assert_all_pass(tests, "bob")
+    assert_all_pass(tests, "bob", wrapper=LOW_LIMIT)
 
 
 @pytest.mark.parametrize(("member", "score"), [(DEEP, 2), (TOO_LONG, None)], ids=["deep", "too long"])
@@ -120,7 +134,7 @@ def test_bulk_download(member, score, tests):
     bob, cat = (f"{name}_{number}_assignsubmission_file" for number, name in enumerate(("Bob", "Cat"), 1))
     files = {f"{bob}/master": SHELL, f"{bob}/{member}": "", f"{cat}/master": SHELL}
     hand_in(tests.parent, {"class.zip": zipped(files)})
-    done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-")
+    done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-", wrapper=LOW_LIMIT)
     assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [score, 2]
     assert done.stderr == ("" if score else "error: Bob: it can't be unpacked: one of its paths is too long\n")
 
@@ -158,7 +172,7 @@ def test_feedback_folder_that_cannot_be_created(tests):
 
 
 def test_replay_of_a_program_that_nests_folders(tests):
-    bob = hand_in(tests.with_name("bob"), {"master.py": nesting()})
+    bob = hand_in(tests.with_name("bob"), {"master.py": nesting(depth=1200)})
     command = [sys.executable, ROOT / "scripts" / "test.py", "--jobs=1", *tests.iterdir()]
     variables = {**os.environ, "TMPDIR": str(tests)}
     done = subprocess.run(command, cwd=bob, env=variables, capture_output=True, timeout=LIMIT_SECONDS, check=False)

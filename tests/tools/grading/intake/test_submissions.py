@@ -66,7 +66,7 @@ def test_empty_submission_is_not_an_error(tests: Path, tmp_path: Path, settings:
     folder = hand_in(tmp_path / "in", {"a.zip": zipped({}), "b.zip": "", "c/desktop.ini": "x", "d.py": ""})
     (folder / "e").mkdir()
     done = grade(tests, "--submissions", *folder.iterdir(), "--json", "-")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0 and "error" not in done.stderr and "is empty, so the mark is 0" in done.stderr
     results = json.loads(done.stdout)["submissions"]
     assert [(result["score"], result["problem"]) for result in results] == [(0, "the submission is empty")] * 5
 
