@@ -264,9 +264,10 @@ def test_recorded_batch_stays_discarded(tmp_path: Path, has_record: bool, store:
 
 
 @pytest.mark.long
-def test_record_of_marks(tmp_path: Path) -> None:
+@pytest.mark.parametrize("version", [1, 2])
+def test_record_of_marks(tmp_path: Path, version: int) -> None:
     """Only Eve's work is left. Bob has a hand mark, Cy a kept one, and Ann's grade was changed in Canvas."""
-    course = Path(shutil.copytree(HERE / "stored" / "record-1", tmp_path / "course"))
+    course = Path(shutil.copytree(HERE / "stored" / f"record-{version}", tmp_path / "course"))
     bob = shutil.copytree(course / "eve", tmp_path / "bob")  # A run only refreshes his page, so give him one.
     grade(course / "tests", "--submissions", bob, "--class", course / "export.csv", "--feedback", course / "pages")
     outputs = {"--csv": "marks.csv", "--gradebook": "upload.csv", "--feedback": "pages", "--class": "export.csv"}

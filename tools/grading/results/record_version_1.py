@@ -39,7 +39,7 @@ def convert(data: dict[str, Any], file: Path, csv: Path) -> dict[str, Any]:
     others = [path for path in tables_of if path.exists()]
     if others and csv not in tables_of and file not in records_of(csv):
         raise OutputError(f"{os.path.relpath(csv)}: the other outputs belong to --csv {os.path.relpath(others[0])}")
-    tables = tables_of.get(csv) or next(iter(tables_of.values()), [])  # The file may have been moved.
+    tables: list[Any] = tables_of.get(csv) or next(iter(tables_of.values()), [])  # The file may have been moved.
     rows = [row for table in tables for row in table if row.get("subject")]
     keys = [one["subject"] for one in (*rows, *data["hand_marks"])]
 

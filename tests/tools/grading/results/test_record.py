@@ -142,7 +142,7 @@ class Semester(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.root = Path(tempfile.mkdtemp()).resolve()
-        self.top = self.root / "course"
+        self.top = self.graded_in = self.root / "course"
         self.numbers = count(1)
         self.test = self.new_test()
         self.handed_in: dict[str, str] = {}  # the content of each student's file
@@ -290,9 +290,10 @@ class Semester(RuleBasedStateMachine):
     def move_the_course(self) -> None:
         self.top = self.top.rename(self.root / f"course-{next(self.numbers)}")
 
-    @precondition(lambda self: self.shown and not self.is_edited)
+    @precondition(lambda self: self.shown and not self.is_edited and self.graded_in == self.top)
     @rule()
     def move_the_csv(self) -> None:
+        """Move only the CSV file and its record."""
         old, self.csv = self.top / self.csv, "data/marks.csv" if self.csv == "marks.csv" else "marks.csv"
         for name in ("marks.csv", ".marks.csv.record"):
             old.with_name(name).rename((self.top / self.csv).with_name(name))
@@ -428,7 +429,7 @@ class Semester(RuleBasedStateMachine):
 
     def update_model(self, given: list[str], graded: set[str], forget: str = "") -> None:
         self.by_hand |= {person: typed for person, (_, typed) in self.edits.items()}
-        self.edits = {}
+        self.edits, self.graded_in = {}, self.top
         if forget:
             del self.seen[forget]
             self.judged.pop(forget, None)
