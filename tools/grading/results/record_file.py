@@ -1,0 +1,111 @@
+"""Stores the record beside the CSV file: `.marks.csv.record` for `marks.csv`.
+
+The file is a JSON object with `version`, the `folder` in which it was written, and the fields of `ClassRecord`
+(typed_json.py). Raise `VERSION` for a change that an earlier release would misread, and convert the earlier versions.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import shutil
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from base.system.output_file import write_file
+from control.output_paths import OutputError, can_write
+from tools.grading.results.record import ClassRecord
+from tools.grading.results.record_version_1 import convert
+from tools.grading.results.typed_json import from_json, to_json
+
+VERSION = 2
+
+START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
+
+
+def record_path(csv: Path) -> Path:
+    """Return where the record of a CSV file is written. Here, *csv* is always a real path."""
+    return csv.with_name(f".{csv.name}.record")
+
+
+def has_content(file: Path) -> bool:
+    """Check for a regular file that isn't empty."""
+    return os.path.isfile(file) and os.path.getsize(file) > 0
+
+
+@contextmanager
+def locked(csv: Path, on_wait: Callable[[], object]) -> Iterator[None]:
+    """Keep other runs from using a record. If one is using it, call *on_wait* and block. Raises OutputError."""
+    path = csv.with_name(f".{csv.name}.lock")
+    while True:
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)  # It may be the new folder of --feedback.
+            fd = os.open(path, os.O_CREAT | (os.O_RDWR if can_write(path) else os.O_RDONLY), 0o666)  # RDWR for NFS
+        except OSError as error:
+            raise OutputError(f"{os.path.relpath(csv)}: no record can be kept beside it: {error.strerror}") from error
+        with open(fd, "rb"):
+            with suppress(OSError):  # Not every file system has locks.
+                try:
+                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                except BlockingIOError:
+                    on_wait()
+                    fcntl.flock(fd, fcntl.LOCK_EX)
+            if os.fstat(fd).st_nlink:  # Otherwise the previous holder has deleted the file, so open a new one.
+                try:
+                    yield
+                    return
+                finally:
+                    with suppress(OSError):
+                        path.unlink()
+
+
+def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Read the record for *csv* from *file*. Raises OutputError.
+
+    Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
+    at the record's former folder instead. The one of the two counts from which more of them lead to this run's *tests*
+    and to the folders of the submissions that it was *given*.
+    """
+    try:
+        data = json.loads(file.read_bytes())
+        if data["version"] > VERSION:
+            raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
+        if data["version"] == 1:
+            data = convert(data, file, csv)
+        if data["version"] != VERSION or not {"time", "works", "hand_marks", "tables"} <= data.keys():
+            raise ValueError
+        folders = dict.fromkeys([file.parent, Path(data["folder"])])
+        records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
+    except OSError as error:
+        raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
+    except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
+        raise damaged(file) from error
+
+    def matches(record: ClassRecord) -> int:
+        recorded = {work.source.path.parent for work in record.works}
+        return (record.suite.folder == tests) + len(recorded & {path.parent for path in given})
+
+    record = max(records, key=matches)
+    outputs = dict.fromkeys(record.outputs + records[0].outputs)  # Each output may have moved with the record.
+    return replace(record, outputs=tuple(output for output in outputs if has_content(output.path)))
+
+
+def damaged(file: Path) -> OutputError:
+    """Return the error for a record that makes no sense."""
+    return OutputError(f"{os.path.relpath(file)}: the record of marks is damaged; restore it, or {START_AFRESH}")
+
+
+def save_record(record: ClassRecord, csv: Path) -> None:
+    """Write the record of a CSV file, with that file's group and permissions. Raises OSError."""
+    path = record_path(csv)
+    with suppress(OSError):  # if there is no CSV file yet, or the record is another user's until it is replaced
+        group = csv.stat().st_gid
+        path.touch(0o600)
+        path.chmod(0o600)
+        os.chown(path, -1, group)  # If we aren't in that group, the record stays private.
+        shutil.copystat(csv, path)
+    data = {"version": VERSION, "folder": str(path.parent), **to_json(record, path.parent)}
+    write_file(path, json.dumps(data).encode() + b"\n")
