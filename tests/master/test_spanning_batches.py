@@ -208,6 +208,12 @@ def test_frozen_process_fails_the_line_that_first_uses_it(victim: str, use: str,
     assert check(tmp_path / "history").verdict == "valid"
 
 
+def without_gaps(writes: list[tuple[int, str, str, list[tuple[int, int]]]]) -> list[object]:
+    """Replace each entry of a clock by its rank, which keeps the order. Servers skip the dots of such a batch."""
+    entries = sorted({entry for *_, clock in writes for entry in clock})
+    return [(*write, [(entry[0], entries.index(entry)) for entry in clock]) for *write, clock in writes]
+
+
 @pytest.mark.parametrize("moment", ["next(calls) == 2", "self._peer.batches.latest.is_logged"])
 def test_server_that_crashes_midway_has_executed_nothing(moment: str, tmp_path: Path) -> None:
     """Its replies have reached other servers through the clients' clocks. The result is that of an earlier kill."""
@@ -222,7 +228,7 @@ def test_server_that_crashes_midway_has_executed_nothing(moment: str, tmp_path: 
         PADDING[1:] + START + with_kill, "--no-pipeline", f"--data-dir={tmp_path / 'killed'}", "--gossip-interval=0"
     )
     assert (crashed.stdout, errors) == (killed.stdout, killed.errors)
-    assert stored(tmp_path / "crashed") == stored(tmp_path / "killed")
+    assert without_gaps(stored(tmp_path / "crashed")) == without_gaps(stored(tmp_path / "killed"))
     assert check(history).verdict == "valid"
 
 
