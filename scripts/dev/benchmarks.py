@@ -20,7 +20,7 @@ from scripts.dev import workload_benchmarks
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from scripts.dev.batch_benchmarks import batches, interleaved
 from scripts.dev.browser import NoBrowserError, launched, opened, started_playwright
-from scripts.dev.clock_benchmarks import clocks, long_pull, siblings
+from scripts.dev.clock_benchmarks import long_pull, siblings
 from scripts.dev.driver import ROOT
 from scripts.dev.host_benchmarks import hosts, hosts_100
 from scripts.dev.measure import (
@@ -35,7 +35,7 @@ from scripts.dev.measure import (
     run_script,
     timed_master,
 )
-from scripts.dev.scale_benchmarks import disk, gossip_50, large_values, scale_50, scale_200, scale_1000, slow_disk
+from scripts.dev.scale_benchmarks import disk, scale_50, scale_200, scale_1000
 from scripts.dev.tool_benchmarks import SHAPES, measure_tool, usage
 from tools.report.builder import build_timeline
 
@@ -466,13 +466,10 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "scale-50": scale_50,
     "scale-200": scale_200,
     "scale-1000": scale_1000,
-    "gossip-50": gossip_50,
-    "large-values": large_values,
     "memory": memory,
     "transfer": transfer,
     "recovery": recovery,
     "disk": disk,
-    "slow-disk": slow_disk,
     "idle": idle,
     "delays": delays,
     "records": records,
@@ -486,7 +483,6 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "interleaved": interleaved,
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
-    "clocks": clocks,
     "siblings": siblings,
     "long-pull": long_pull,
     "restarts": workload_benchmarks.restarts,

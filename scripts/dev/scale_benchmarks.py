@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import random
 import re
 import shutil
-import stat
 import statistics
 import sys
 import tempfile
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
@@ -151,35 +148,6 @@ def _run(script: str, servers: int) -> float:
     return run_script(script, expected=store * servers)
 
 
-def gossip_50() -> list[Row]:
-    """Measure the CPU time of a gossip round in a full mesh of 50 servers."""
-    with timed_master("--gossip-interval", "1") as master:
-        master.do(cluster(50, 50, CLIENTS) + "joinClient 999 0\nstabilize", 999)
-        time.sleep(4)  # until gossip has stopped
-        servers = master.pids("server ")
-
-        def round_of_gossip() -> float:
-            master.do(puts(500, 500, 16, 50, first=CLIENTS), 999)
-            before = cpu_seconds(servers)
-            time.sleep(5)
-            return cpu_seconds(servers) - before
-
-        seconds = median(round_of_gossip)
-    what = "gossip of 50 servers, fully connected, after 500 puts: CPU of all servers"
-    return [Row(what, f"{seconds:.2f} s", "", seconds, "s")]
-
-
-def large_values() -> list[Row]:
-    """Measure the slowest put while a server stores 10,000 values of 64 KiB and overwrites 2,000."""
-    value = "v" * (64 << 10)
-    with timed_master("--gossip-interval", "0") as master:
-        master.do("joinServer 0\njoinClient 99 0")
-        times = [master.do(f"put 99 k{number % 10000} {value}") for number in range(12000)]
-    usual, longest = sorted(times)[len(times) // 2] * 1e3, max(times) * 1e3
-    what = "10,000 values of 64 KiB in a server, 2,000 put again: the longest put"
-    return [Row(what, f"{longest:.0f} ms", f"median: {usual:.1f} ms", longest, "ms")]
-
-
 def disk() -> list[Row]:
     """Measure file size and append latency over a million overwrites of 1,000 keys, using `Storage` directly."""
     folder = Path(tempfile.mkdtemp(prefix="daadkvs-bench-"))
@@ -219,51 +187,4 @@ def disk() -> list[Row]:
             1,
         ),
         Row("longest pause of an append", f"{slowest * 1e3:.1f} ms", "", slowest * 1e3, "ms"),
-    ]
-
-
-def slow_disk() -> list[Row]:
-    """Measure the slowest append while 128 MB is compacted on a disk that syncs 100 MB/s."""
-    real_fsync = os.fsync
-    synced: dict[int, int] = {}
-
-    def slow_fsync(fd: int) -> None:
-        real_fsync(fd)
-        found = os.fstat(fd)
-        if stat.S_ISREG(found.st_mode):
-            time.sleep(max(0, found.st_size - synced.get(found.st_ino, 0)) / 1e8)
-            synced[found.st_ino] = found.st_size
-
-    folder = Path(tempfile.mkdtemp(prefix="daadkvs-bench-"))
-    slowest, timestamp = 0.0, 0
-    snapshots: set[str] = set()
-    os.fsync = slow_fsync  # type: ignore[assignment]
-    try:
-        with ThreadPoolExecutor(1) as background:
-            model = Model(Replica(0, 1))
-            storage = Storage(folder / "server-0", 1, persistent=True, start_executor=lambda: background)
-            assert not list(storage.recover().deltas)
-            storage.start(model)
-            while len(snapshots) < 2:
-                timestamp += 1
-                operation = Operation(b"key%d" % (timestamp % 2000), b"v" * 64000, timestamp)
-                decision = model.decide([operation])
-                start = time.perf_counter()
-                storage.append(pack_delta(decision.writes), model)
-                slowest = max(slowest, time.perf_counter() - start)
-                model.commit(decision)
-                if timestamp % 100 == 0:
-                    snapshots |= {path.name for path in (folder / "server-0").glob("snapshot.?")}
-            storage.close()
-    finally:
-        os.fsync = real_fsync
-        shutil.rmtree(folder)
-    return [
-        Row(
-            "longest pause of an append, 128 MB live, a disk of 100 MB/s",
-            f"{slowest * 1e3:.1f} ms",
-            "a sync of all of it: 1,280 ms",
-            slowest * 1e3,
-            "ms",
-        ),
     ]
