@@ -478,7 +478,6 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "hosts-100": hosts_100,
     "programs": programs,
     "many": many,
-    "two-connections": workload_benchmarks.two_connections,
     "batches": batches,
     "interleaved": interleaved,
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,

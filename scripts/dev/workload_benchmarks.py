@@ -23,14 +23,6 @@ def _ratio(name: str, measure: Callable[[T], float], workload: T, baseline: T, g
     return Row(name, f"{slow:.2f} s", f"{fast:.2f} s", ratio, "×", goal)
 
 
-def two_connections() -> list[Row]:
-    """Compare whole runs whose clients have two connections and one."""
-    second = "".join(f"createConnection {100 + client} {(client + 1) % 5}\n" for client in range(5))
-    work = puts(4000, 1000, 16, 5) + "stabilize\n" + prints(5)
-    name = "4,000 puts by clients with two connections, against one"
-    return [_ratio(name, run_script, cluster(5, 5) + second + work, cluster(5, 5) + work, 1.5, 7)]
-
-
 def snapshot_recovery() -> list[Row]:
     """Measure recovery from a snapshot whose writes are not in dot order."""
 
