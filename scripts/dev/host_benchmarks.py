@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from scripts.dev.lab import why_no_lab
 from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
-from scripts.dev.measure import Row, alternate, cluster, prints, puts, run_script, timed_master
+from scripts.dev.measure import Row, TimedMaster, alternate, cluster, median, prints, puts, run_script, timed_master
 
 
 class Place(NamedTuple):
@@ -48,34 +48,43 @@ def _compare(lab: Place, measure: Callable[[Place], float], times: int = 5) -> t
     return alternate(lambda: measure(lab), lambda: measure(LOCAL), times)
 
 
+def _ratio_row(name: str, lab: Place, measure: Callable[[Place], float], goal: float, times: int = 5) -> Row:
+    remote, local, ratio = _compare(lab, measure, times)
+    return Row(name, f"{remote * 1e3:,.2f} ms", f"one machine: {local * 1e3:,.2f} ms", ratio, "×", goal)
+
+
+@contextmanager
+def _five_servers(place: Place, *options: str) -> Iterator[TimedMaster]:
+    with timed_master(*options, *place.options, prefix=place.prefix) as master:
+        master.do(cluster(5, 5) + "joinClient 99 0")
+        yield master
+
+
 def _first_answer(place: Place) -> float:
     start = time.perf_counter()
-    with timed_master(*place.options, prefix=place.prefix) as master:
-        master.do(cluster(5, 5) + "joinClient 99 0")
+    with _five_servers(place):
         return time.perf_counter() - start
 
 
 def _get(place: Place) -> float:
-    with timed_master(*place.options, prefix=place.prefix) as master:
-        master.do(cluster(5, 5) + "joinClient 99 0")
-        return statistics.median(master.do("") for _ in range(500))
+    with _five_servers(place) as master:
+        return median(lambda: master.do(""), 500)
 
 
 def _batched_puts(place: Place) -> float:
-    with timed_master(*place.options, prefix=place.prefix) as master:
-        master.do(cluster(5, 5) + "joinClient 99 0")
+    with _five_servers(place) as master:
         return master.do(puts(20000, 1000, 16, 5))
 
 
 def _stabilize(place: Place) -> float:
-    with timed_master("--gossip-interval", "0", *place.options, prefix=place.prefix) as master:
-        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(4000, 4000, 800, 5))
+    with _five_servers(place, "--gossip-interval=0") as master:
+        master.do(puts(4000, 4000, 800, 5))
         return master.do("stabilize")
 
 
 def _few_new(place: Place) -> float:
-    with timed_master("--gossip-interval", "0", *place.options, prefix=place.prefix) as master:
-        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(1000, 1000, 16, 5) + "stabilize")
+    with _five_servers(place, "--gossip-interval=0") as master:
+        master.do(puts(1000, 1000, 16, 5) + "stabilize")
         measured = []
         for _ in range(21):
             master.do(puts(10, 10, 16, 5))
@@ -88,55 +97,19 @@ def hosts() -> list[Row]:
     if reason := _unavailable():
         print(f"several hosts are not measured: {reason}", file=sys.stderr)
         return []
-    return _three_hosts("3 hosts over ssh", False) + _three_hosts("3 hosts with Dask", True)
+    return [*_three_hosts("3 hosts over ssh", False), *_three_hosts("3 hosts with Dask", True)]
 
 
-def _three_hosts(name: str, with_dask: bool) -> list[Row]:
-    rows = []
+def _three_hosts(name: str, with_dask: bool) -> Iterator[Row]:
     with _hosts(3, with_dask) as lab:
         remote, local, _ = _compare(lab, _first_answer)
-        rows.append(
-            Row(f"{name}: first answer of 5 servers", f"{remote:.2f} s", f"one machine: {local:.2f} s", remote, "s")
-        )
-        remote, local, ratio = _compare(lab, _get)
-        rows.append(
-            Row(f"{name}: one get", f"{remote * 1e6:,.0f} µs", f"one machine: {local * 1e6:,.0f} µs", ratio, "×", 2.5)
-        )
+        yield Row(f"{name}: first answer of 5 servers", f"{remote:.2f} s", f"one machine: {local:.2f} s", remote, "s")
+        yield _ratio_row(f"{name}: one get", lab, _get, 2.5)
         remote, local, ratio = _compare(lab, _batched_puts)
-        rows.append(
-            Row(
-                f"{name}: 20,000 puts of 16 bytes, batched",
-                f"{20000 / remote:,.0f}/s",
-                f"one machine: {20000 / local:,.0f}/s",
-                1 / ratio,
-                "×",
-                0.5,
-                True,
-            )
-        )
-        remote, local, ratio = _compare(lab, _stabilize)
-        rows.append(
-            Row(
-                f"{name}: stabilize of 5 with 4,000 new writes of 800 bytes",
-                f"{remote:.3f} s",
-                f"one machine: {local:.3f} s",
-                ratio,
-                "×",
-                2,
-            )
-        )
-        remote, local, ratio = _compare(lab, _few_new)
-        rows.append(
-            Row(
-                f"{name}: stabilize of 5 with 10 new writes",
-                f"{remote * 1e3:.2f} ms",
-                f"one machine: {local * 1e3:.2f} ms",
-                ratio,
-                "×",
-                2,
-            )
-        )
-    return rows
+        rate, baseline = f"{20000 / remote:,.0f}/s", f"one machine: {20000 / local:,.0f}/s"
+        yield Row(f"{name}: 20,000 puts of 16 bytes, batched", rate, baseline, 1 / ratio, "×", 0.5, at_least=True)
+        yield _ratio_row(f"{name}: stabilize of 5 with 4,000 new writes of 800 bytes", lab, _stabilize, 2)
+        yield _ratio_row(f"{name}: stabilize of 5 with 10 new writes", lab, _few_new, 2)
 
 
 def hosts_100() -> list[Row]:
@@ -145,15 +118,6 @@ def hosts_100() -> list[Row]:
         print(f"several hosts are not measured: {reason}", file=sys.stderr)
         return []
     script = cluster(100, 100) + puts(5000, 1000, 16, 100) + "stabilize\n" + prints(100)
+    name = "4 hosts over ssh: 100 servers, 100 clients, fully connected, 5,000 puts, stabilize, print"
     with _hosts(4) as lab:
-        remote, local, ratio = _compare(lab, lambda place: run_script(script, *place.options, prefix=place.prefix), 1)
-    return [
-        Row(
-            "4 hosts over ssh: 100 servers, 100 clients, fully connected, 5,000 puts, stabilize, print",
-            f"{remote:.1f} s",
-            f"one machine: {local:.1f} s",
-            ratio,
-            "×",
-            5,
-        )
-    ]
+        return [_ratio_row(name, lab, lambda place: run_script(script, *place.options, prefix=place.prefix), 5, 1)]
