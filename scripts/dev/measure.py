@@ -60,8 +60,7 @@ def run_script(script: str, *options: str, prefix: tuple[str, ...] = (), expecte
 class TimedMaster:
     """A running master whose commands are timed. Unlike `driver.MasterProcess`, it never polls."""
 
-    def __init__(self, *options: str, prefix: tuple[str, ...] = (), program: Sequence[str] = MASTER) -> None:
-        command = [*prefix, *program, *options]
+    def __init__(self, command: list[str]) -> None:
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         assert self.process.stdin and self.process.stdout
         self.input, self.output = self.process.stdin, self.process.stdout
@@ -88,19 +87,16 @@ class TimedMaster:
         found = titles(self.process.pid, *descendants(self.process.pid))
         return sorted(pid for pid, title in found.items() if title.startswith(f"daadkvs {what}"))
 
-    def end(self) -> None:
-        """Close stdin and wait for the master to exit."""
-        self.input.close()
-        self.process.wait()
-
 
 @contextmanager
-def timed_master(*options: str, prefix: tuple[str, ...] = ()) -> Iterator[TimedMaster]:
-    master = TimedMaster(*options, prefix=prefix)
+def timed_master(*options: str, prefix: tuple[str, ...] = (), program: Sequence[str] = MASTER) -> Iterator[TimedMaster]:
+    """Start a master. At the end of the block, close its stdin and wait for it to exit."""
+    master = TimedMaster([*prefix, *program, *options])
     try:
         yield master
     finally:
-        master.end()
+        master.input.close()
+        master.process.wait()
 
 
 def cluster(servers: int, clients: int, first: int = 100) -> str:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from base.system import process_table
 from scripts.dev.batch_benchmarks import INTERLEAVED, describe_interleaved, interleaved_script
 from scripts.dev.driver import ROOT
-from scripts.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, puts, restart_script
+from scripts.dev.measure import MASTER, Row, alternate, cluster, prints, puts, restart_script, timed_master
 from scripts.dev.scale_benchmarks import has_memory_for_1000_servers
 from tools.grading.running.isolation import become_subreaper
 from tools.grading.running.process_tree import has_children
@@ -185,27 +185,17 @@ def _cpu_seconds(script: str, options: tuple[str, ...], checkout: Path) -> float
 
 def _peak_megabytes(script: str, options: tuple[str, ...], checkout: Path) -> float:
     """Return the peak resident memory of the master, the servers and the clients, added up."""
-    master = TimedMaster("--gossip-interval=0", *options, program=_master(checkout))
-    try:
+    with timed_master("--gossip-interval=0", *options, program=_master(checkout)) as master:
         master.do(f"{script}joinClient 99 0")
         pids = [master.process.pid, *master.pids("server "), *master.pids("client ")]
         return sum(process_table.memory(pid, "VmHWM") for pid in pids) / 1e6
-    finally:
-        master.end()
 
 
 def _bytes_per_key(checkout: Path, keys: int = 200_000) -> float:
     """Return how much a server grows per key, half of which it gets from puts and half from the other servers."""
-    master = TimedMaster("--gossip-interval=0", program=_master(checkout))
-    try:
+    with timed_master("--gossip-interval=0", program=_master(checkout)) as master:
         master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(5, 5, 16, 5) + "stabilize")
         (server,) = master.pids("server 0 ")
-        before = _resident_bytes(server)
+        before = process_table.memory(server)
         master.do(puts(keys // 2, keys, 16, 1, "a") + puts(keys // 2, keys, 16, 4, "b", 101) + "stabilize")
-        return (_resident_bytes(server) - before) / keys
-    finally:
-        master.end()
-
-
-def _resident_bytes(pid: int) -> int:
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * resource.getpagesize()
+        return (process_table.memory(server) - before) / keys

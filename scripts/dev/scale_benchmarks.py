@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 import re
-import shutil
 import statistics
 import sys
 import tempfile
@@ -150,10 +149,10 @@ def _run(script: str, servers: int) -> float:
 
 def disk() -> list[Row]:
     """Measure file size and append latency over a million overwrites of 1,000 keys, using `Storage` directly."""
-    folder = Path(tempfile.mkdtemp(prefix="daadkvs-bench-"))
-    try:
+    with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as data:
+        folder = Path(data, "server-0")
         model = Model(Replica(0, 1))
-        storage = Storage(folder / "server-0", 1)
+        storage = Storage(folder, 1)
         if list(storage.recover().deltas):
             raise AssertionError("a store that was never written is not empty")
         storage.start(model)
@@ -169,14 +168,12 @@ def disk() -> list[Row]:
             storage.append(pack_delta(decision.writes), model)
             slowest = max(slowest, time.perf_counter() - start)
             model.commit(decision)
-            size = sum(path.stat().st_size for path in (folder / "server-0").iterdir())
+            size = sum(path.stat().st_size for path in folder.iterdir())
             if batch % 1000 == 10:  # from here on, all keys have values of one size
                 encoded = len(pack_delta(model.winners()))
             if encoded:
                 worst = max(worst, size / (3 * encoded + (1 << 20)))
         storage.close()
-    finally:
-        shutil.rmtree(folder)
     return [
         Row(
             "largest size of the files, 1,000,000 overwrites of 1,000 keys",
