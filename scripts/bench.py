@@ -87,7 +87,7 @@ def main() -> int:
     if arguments.against:
         print("| script | Daadkvs | the other | other over Daadkvs | |\n|---|---|---|---|---|")
         for comparison in compare(arguments.against):
-            print(comparison(), flush=True)
+            print(comparison, flush=True)
         rows: list[Row] = []
     elif arguments.release:
         benchmark = compare_large_runs if arguments.large else partial(compare_release, names=arguments.names)

@@ -9,7 +9,7 @@ import signal
 import statistics
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import IO, NamedTuple
 
@@ -29,46 +29,35 @@ class Comparison(NamedTuple):
     note: str = ""
 
     def __str__(self) -> str:
-        both = self.ours is not None and self.theirs is not None
-        ratio = f"{self.theirs / self.ours:.2f} ×" if both and self.theirs and self.ours else ""
-        return (
-            f"| {self.name} | {_format_seconds(self.ours)} | {_format_seconds(self.theirs)} | {ratio} | {self.note} |"
-        )
+        ours, theirs = ("failed" if seconds is None else f"{seconds:.3f} s" for seconds in (self.ours, self.theirs))
+        ratio = f"{self.theirs / self.ours:.2f} ×" if self.theirs and self.ours else ""
+        return f"| {self.name} | {ours} | {theirs} | {ratio} | {self.note} |"
 
 
-def _format_seconds(seconds: float | None) -> str:
-    return "failed" if seconds is None else f"{seconds:.3f} s"
-
-
-def compare(command: str, runs: int = 5) -> list[Callable[[], Comparison]]:
-    """Return the comparisons with the program that *command* starts, as functions that run them."""
+def compare(command: str, runs: int = 5) -> Iterator[Comparison]:
+    """Run each comparison with the program that *command* starts."""
     theirs = shlex.split(command)
     scripts = {
         "start 5 servers and 5 clients, 40 puts, stabilize, print": put_script(40, 40, 16),
         "4,000 puts of 16 bytes": put_script(4000, 1000, 16),
         "4,000 puts of 800 bytes": put_script(4000, 1000, 800),
     }
-    compared = [_script_comparison(name, script, theirs, runs) for name, script in scripts.items()]
-    return [*compared, lambda: _compare_runs(f"{GETS} gets, one at a time", theirs, _lock_step, runs)]
+    for name, script in scripts.items():
+        yield _compare_script(name, script, theirs, runs)
+    yield _compare_runs(f"{GETS} gets, one at a time", theirs, _lock_step, runs)
 
 
-def _script_comparison(name: str, script: str, theirs: list[str], runs: int) -> Callable[[], Comparison]:
+def _compare_script(name: str, script: str, theirs: list[str], runs: int) -> Comparison:
+    outputs: set[bytes] = set()
+
     def run(command: list[str]) -> float:
         start = time.perf_counter()
-        subprocess.run(command, input=script.encode(), capture_output=True, check=True, timeout=LIMIT_SECONDS)
+        done = subprocess.run(command, input=script.encode(), capture_output=True, check=True, timeout=LIMIT_SECONDS)
+        outputs.add(done.stdout)
         return time.perf_counter() - start
 
-    def compared() -> Comparison:
-        found = _compare_runs(name, theirs, run, runs)
-        if found.theirs is None:
-            return found
-        outputs = [
-            subprocess.run(command, input=script.encode(), capture_output=True, check=False).stdout
-            for command in (MASTER, theirs)
-        ]
-        return found if outputs[0] == outputs[1] else found._replace(note="different output")
-
-    return compared
+    found = _compare_runs(name, theirs, run, runs)
+    return found._replace(note="different output") if len(outputs) > 1 and not found.note else found
 
 
 def _compare_runs(name: str, theirs: list[str], run: Callable[[list[str]], float], runs: int) -> Comparison:

@@ -64,7 +64,7 @@ def test_tools_accept_their_shapes(tool) -> None:
 
 
 def test_comparison() -> None:
-    compared = [one() for one in compare(f"{sys.executable} {PEERS / 'right.py'}", runs=1)]
+    compared = list(compare(f"{sys.executable} {PEERS / 'right.py'}", runs=1))
     assert len(compared) == 4
     for one in compared:
         assert one.ours and one.theirs, one
@@ -75,13 +75,12 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
     silent = tmp_path / "silent"
     silent.write_text("#!/bin/sh\ncat > /dev/null\n")
     silent.chmod(0o755)
-    start, *_ = compare(str(silent), runs=1)
-    assert start().note == "different output"
+    assert next(compare(str(silent), runs=1)).note == "different output"
     for command, note in (("false", "exit status 1"), (str(tmp_path / "none"), "No such file")):
         first, *_, gets = compare(command, runs=1)
-        assert first().theirs is None
-        assert note in first().note
-        assert gets().theirs is None
+        assert first.theirs is None
+        assert note in first.note
+        assert gets.theirs is None
 
 
 @pytest.mark.parametrize(
