@@ -29,7 +29,7 @@ from control.console.command_line import parse
 from control.language.examples import script_path
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable
-from tools.cli.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
+from tools.cli.forked_masters import JobResult, ScriptJob, preload, run_all
 from tools.cli.shared import at_least, make_parser, run_main
 from tools.cli.stopping import SignalRelay
 
@@ -72,7 +72,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     preload()
     try:
         with SignalRelay() as relay:
-            for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options), relay):
+            for result in run_all(jobs, arguments.jobs, arguments.time_limit, options, relay):
                 print(_as_json(result) if arguments.json else _as_line(result), flush=True)
                 failed = failed or result.status != 0
     except OSError as error:

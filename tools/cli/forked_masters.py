@@ -13,7 +13,7 @@ import signal
 import sys
 import time
 import traceback
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple, NoReturn
@@ -67,7 +67,7 @@ class _Run:
     """A run in progress."""
 
     def __init__(
-        self, number: int, job: ScriptJob, time_limit: float, run_master: Callable[[], NoReturn], relay: SignalRelay
+        self, number: int, job: ScriptJob, time_limit: float, options: Sequence[str], relay: SignalRelay
     ) -> None:
         self._relay = relay
         self.number = number
@@ -82,7 +82,7 @@ class _Run:
         with deferred_signals():
             self.pid = os.fork()
             if self.pid == 0:
-                _run_child(job.script, captures, run_master, relay)
+                _run_child(job.script, captures, options, relay)
             relay.children.add(self.pid)
         os.close(alive)
 
@@ -108,11 +108,11 @@ class _Run:
 
 
 def run_all(
-    jobs: list[ScriptJob], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn], relay: SignalRelay
+    jobs: list[ScriptJob], max_parallel: int, time_limit: float, options: Sequence[str], relay: SignalRelay
 ) -> Iterator[JobResult]:
     """Run the jobs and yield their results in order. The *relay* stops any that are left running.
 
-    *time_limit* is in seconds per run. *run_master* is called in each forked child, with the script on stdin. The
+    *time_limit* is in seconds per run. Each master gets the *options*, and its script on stdin. The
     calling process must be single-threaded. Raises OSError if a run can't be started.
     """
     gc.freeze()  # keep existing objects in pages that the children share
@@ -123,7 +123,7 @@ def run_all(
     for number in range(len(jobs)):
         while number not in results:
             while waiting and len(running) < max_parallel:
-                run = _Run(*waiting.pop(), time_limit, run_master, relay)
+                run = _Run(*waiting.pop(), time_limit, options, relay)
                 running[run.ended] = run
                 poller.register(run.ended, select.POLLIN)
             first = min(run.deadline for run in running.values())
@@ -141,7 +141,7 @@ def _print_error(error: OSError) -> None:
     os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
 
 
-def _run_child(script: Path, captures: list[int], run_master: Callable[[], NoReturn], relay: SignalRelay) -> NoReturn:
+def _run_child(script: Path, captures: list[int], options: Sequence[str], relay: SignalRelay) -> NoReturn:
     """Redirect the standard streams of a forked child and run the master."""
     try:
         relay.prepare_child()
@@ -149,7 +149,7 @@ def _run_child(script: Path, captures: list[int], run_master: Callable[[], NoRet
         for fd, opened in enumerate([os.open(script, os.O_RDONLY), *outputs]):
             os.dup2(opened, fd)
             os.close(opened)
-        run_master()
+        run_master(options)
     except OSError as error:
         _print_error(error)
     except Exception:
