@@ -17,7 +17,6 @@ from collections.abc import Sequence
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
 
-from base.environment import ROOT
 from base.processes.run_directory import search_paths
 from scripts.subcommands import PROGRAMS
 from tools.cleanup import Cleanup
@@ -37,8 +36,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     )
     parser.add_argument("--orphans", action="store_true", help="only clean up runs whose master is gone")
     options = parser.parse_args(argv)
-    commands = [os.path.join(ROOT, "scripts", "subcommands.py")]
-    cleanup = Cleanup(options.orphans, commands, PROGRAMS.keys() - {"run"})
+    cleanup = Cleanup(options.orphans, PROGRAMS.keys() - {"run"})
     cleanup.run()
     for folder in remove_abandoned(search_paths()):
         cleanup.report_removal(folder)

@@ -25,7 +25,7 @@ import socket
 import stat
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -35,6 +35,7 @@ from base.processes.run_directory import Agent, Owner, Process
 from base.system import process_table
 
 MASTER = Path(ROOT, "master.py")
+DAADKVS = Path(ROOT, "scripts", "subcommands.py")
 
 STARTUP_SECONDS = 60.0
 """The age at which a run directory without an `owner` file is considered abandoned."""
@@ -43,17 +44,11 @@ KILL_TIMEOUT_SECONDS = 10.0
 """How long to wait for a killed process. One that is blocked on a broken disk may never exit."""
 
 
-def _write(fd: int, text: str) -> None:
-    """Write text, ignoring errors: the cleanup continues even if nobody reads its output."""
-    try:
-        os.write(fd, text.encode("utf-8", "surrogateescape"))
-    except OSError:
-        pass
-
-
-def _line(text: str) -> str:
-    """Format text as one line, escaping the control characters that a file name may contain."""
-    return "".join(f"\\x{ord(c):02x}" if c < " " else c for c in text) + "\n"
+def _write_line(fd: int, text: str) -> None:
+    """Write text as one line, escaping the control characters that a file name may contain."""
+    line = "".join(f"\\x{ord(c):02x}" if c < " " else c for c in text) + "\n"
+    with suppress(OSError):  # the cleanup continues even if nobody reads its output
+        os.write(fd, line.encode("utf-8", "surrogateescape"))
 
 
 class _OpenRunDirectory(NamedTuple):
@@ -68,10 +63,9 @@ class _OpenRunDirectory(NamedTuple):
 class Cleanup:
     """One invocation of `cleanup`."""
 
-    def __init__(self, orphans_only: bool, commands: Collection[str] = (), tool_names: Collection[str] = ()) -> None:
-        """Treat the scripts in *commands* as masters too, unless their subcommand is in *tool_names*."""
+    def __init__(self, orphans_only: bool, tool_names: Collection[str] = ()) -> None:
+        """Treat `daadkvs` as a master too, unless its subcommand is in *tool_names*."""
         self._orphans_only = orphans_only
-        self._commands = commands
         self._tool_names = tool_names
         self.failed = False
 
@@ -80,9 +74,7 @@ class Cleanup:
         agents = _agents(self._orphans_only)  # first, because a run's directory disappears with its master
         if not self._orphans_only:
             fork_servers = _fork_servers()
-            self._kill_matching(
-                "master", lambda pid, argv: _is_master(pid, argv, fork_servers, self._commands, self._tool_names)
-            )
+            self._kill_matching("master", lambda pid, argv: _is_master(pid, argv, fork_servers, self._tool_names))
         for run in _runs():
             try:
                 self._clean_run(run)
@@ -96,7 +88,7 @@ class Cleanup:
         if os.path.lexists(folder):
             self._fail(f"{folder}: it could not be removed")
         else:
-            _write(1, _line(f"removed {folder}"))
+            _write_line(1, f"removed {folder}")
 
     def _check_reachable(self, agent: Agent) -> None:
         """Report an error if an agent's host is unreachable."""
@@ -110,7 +102,7 @@ class Cleanup:
 
     def _fail(self, text: str) -> None:
         self.failed = True
-        _write(2, _line(f"error: {text}"))
+        _write_line(2, f"error: {text}")
 
     def _clean_run(self, run: _OpenRunDirectory) -> None:
         owner = run_directory.read_owner(run.folder)
@@ -138,7 +130,7 @@ class Cleanup:
             if not (is_target(pid, argv) and is_still_target(pid)):
                 continue  # it may have exited along with an earlier target
             if process_table.kill(pid, KILL_TIMEOUT_SECONDS, is_still_target):
-                _write(1, _line(f"ended {label} {pid}"))
+                _write_line(1, f"ended {label} {pid}")
                 killed += 1
             else:
                 self._fail(f"{label} {pid} was killed, but has not exited")
@@ -152,7 +144,7 @@ class Cleanup:
             os.rmdir(run.name, dir_fd=parent)
         except FileNotFoundError:
             return  # the run itself has removed it
-        _write(1, _line(f"removed {run.path}"))
+        _write_line(1, f"removed {run.path}")
 
     def _remove_stores(self, base: str, prefix: str) -> None:
         try:
@@ -311,16 +303,14 @@ def _belongs_to_run(pid: int, argv: list[str], run: _OpenRunDirectory, owner: Ow
         return False
 
 
-def _is_master(
-    pid: int, argv: list[str], fork_servers: set[int], commands: Collection[str], tool_names: Collection[str]
-) -> bool:
+def _is_master(pid: int, argv: list[str], fork_servers: set[int], tool_names: Collection[str]) -> bool:
     """Check by its command line whether a process is a master of this checkout. See `Cleanup` for the arguments."""
     script = _script(argv)
     try:
         if script is None or os.getsid(pid) in fork_servers:
             return False
         found = os.stat(os.path.join(process_table.working_directory(pid) or "/nowhere", script))
-        if any(os.path.samestat(found, os.stat(command)) for command in commands):
+        if os.path.samestat(found, os.stat(DAADKVS)):
             return argv[argv.index(script) + 1 :][:1] not in ([name] for name in tool_names)
         return os.path.samestat(found, os.stat(MASTER))
     except (OSError, ValueError):
