@@ -17,9 +17,10 @@ from __future__ import annotations
 import pickle
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from itertools import combinations
 from typing import Literal, NamedTuple
+from unittest.mock import patch
 
 import router
 from base.formats.messages import Operation
@@ -144,15 +145,9 @@ class InstantCluster(SimulatedCluster):
         return epochs.index(table.epoch), view, tuple(sorted(peer.gossip.first_contacts)), peer.gossip.due is None
 
 
-@contextmanager
-def router_limits(few_neighbours: int, max_children: int = 2) -> Iterator[None]:
-    """Lower the router's limits within this block, so that a few servers behave like a large cluster."""
-    original = {name: getattr(router, name) for name in ("FEW_NEIGHBOURS", "MAX_CHILDREN")}
-    vars(router).update(FEW_NEIGHBOURS=few_neighbours, MAX_CHILDREN=max_children)
-    try:
-        yield
-    finally:
-        vars(router).update(original)
+def router_limits(few_neighbours: int, max_children: int = 2) -> AbstractContextManager[object]:
+    """Lower the router's limits within a block, so that a few servers behave like a large cluster."""
+    return patch.multiple(router, FEW_NEIGHBOURS=few_neighbours, MAX_CHILDREN=max_children)
 
 
 def search(

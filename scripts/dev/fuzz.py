@@ -13,7 +13,9 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
+from unittest.mock import patch
 
 from base.formats.commands import COMMAND_NAMES, CommandName
 from control.language import grammar, line_reader, script_reader
@@ -22,7 +24,7 @@ from node.protocol.shaping import Shape
 STREAM_LINES = 2000
 """How many lines are read as one stream."""
 
-SMALL_LIMITS = (12, 20, 60)
+SMALL_LIMITS = {"MAX_KEY": 12, "MAX_VALUE": 20, "MAX_LINE": 60}
 """The key, value and line limits for half of the streams: low enough for random input to exceed them."""
 
 READ_BYTES = (100, 4096, line_reader.READ_BYTES)
@@ -112,12 +114,9 @@ def reference_parse_stream(stream: bytes) -> list[tuple[int, grammar.Command | s
 # -- what the master makes of it ----------------------------------------------------------------------------
 
 
-def master_parse_stream(
-    stream: bytes, read_bytes: int = line_reader.READ_BYTES
-) -> list[tuple[int, grammar.Command | str]]:
+def master_parse_stream(stream: bytes, read_bytes: int) -> list[tuple[int, grammar.Command | str]]:
     """Parse a stream with the master's reader, into the same form as `reference_parse_stream`."""
-    line_reader.READ_BYTES = read_bytes
-    with tempfile.TemporaryFile() as file:
+    with patch.object(line_reader, "READ_BYTES", read_bytes), tempfile.TemporaryFile() as file:
         file.write(stream)
         file.seek(0)
         reader = script_reader.Script(file.fileno(), "line")
@@ -130,7 +129,7 @@ def master_parse_stream(
         return found
 
 
-def disagreement(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> str:
+def disagreement(stream: bytes, read_bytes: int) -> str:
     """Describe the first difference between the two parsers, or return an empty string."""
     if _OTHER_FILES.match(stream.lstrip(_BOM)):
         return ""
@@ -219,35 +218,24 @@ def random_stream(rng: random.Random, lines: int) -> bytes:
 # -- running ------------------------------------------------------------------------------------------------
 
 
-def set_limits(key: int, value: int, line: int) -> None:
-    """Set the maximum sizes of keys, values and lines, in bytes, for both the real and the reference parser."""
-    grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE = key, value, line
-
-
 def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callable[[str], None] = lambda _: None) -> int:
     """Compare the parsers until the line or time limit, and return the line count. Raises AssertionError.
 
     *progress* is called after each stream.
     """
-    limits = grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE
-    usual_read_bytes = line_reader.READ_BYTES
     rng = random.Random(seed)
     deadline = time.monotonic() + seconds
     done = 0
-    try:
-        while done < lines and time.monotonic() < deadline:
-            count = min(STREAM_LINES, lines - done)
-            small_ones = rng.random() < 0.5
-            set_limits(*(SMALL_LIMITS if small_ones else limits))
-            stream, read_bytes = random_stream(rng, count), rng.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
+    while done < lines and time.monotonic() < deadline:
+        count = min(STREAM_LINES, lines - done)
+        small_ones = rng.random() < 0.5
+        stream, read_bytes = random_stream(rng, count), rng.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
+        with patch.multiple(grammar, **SMALL_LIMITS) if small_ones else nullcontext():
             if disagreement(stream, read_bytes):
                 small = smallest(stream, lambda part: disagreement(part, read_bytes))  # noqa: B023 - used at once
                 raise AssertionError(f"{small!r}, read by {read_bytes} bytes: {disagreement(small, read_bytes)}")
-            done += count
-            progress(f"{done:,} lines")
-    finally:
-        set_limits(*limits)
-        line_reader.READ_BYTES = usual_read_bytes
+        done += count
+        progress(f"{done:,} lines")
     return done
 
 
@@ -258,12 +246,11 @@ def fuzz_by_coverage(seconds: float, seed: int) -> int:
     rng = random.Random(seed)
 
     def one(stream: bytes) -> None:
-        set_limits(*SMALL_LIMITS)
         found = disagreement(stream, 1 + len(stream) % 7)
         if found:
             raise AssertionError(f"{stream!r}: {found}")
 
-    with tempfile.TemporaryDirectory() as corpus:
+    with tempfile.TemporaryDirectory() as corpus, patch.multiple(grammar, **SMALL_LIMITS):
         for number in range(300):
             Path(corpus, str(number)).write_bytes(random_stream(rng, 2))
         options = f"-max_total_time={seconds:.0f} -seed={seed} -max_len=200 -artifact_prefix={corpus}/".split()
