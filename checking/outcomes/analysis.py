@@ -16,8 +16,8 @@ from checking.outcomes.knowledge import Chain
 from checking.outcomes.plan import Death, Plan, possible_deaths
 from checking.outcomes.scenario import LineAnswers, Scenario
 from checking.outcomes.schedules import Schedule, shorten
-from checking.outcomes.search import STEPS
-from checking.outcomes.walk import can_print, find_outputs
+from checking.outcomes.search import STEPS, BudgetExhaustedError
+from checking.outcomes.walk import find_any_schedule, find_outputs
 
 LIMIT = 1000
 """The default maximum number of outputs to list."""
@@ -84,10 +84,11 @@ def search_for_output(script: bytes, stdout: bytes, deaths: int = 0, gossip: boo
     """Return whether the script can print *stdout*, or None if the search runs out of steps."""
     undecided = False
     for dead in possible_deaths(script, deaths):
-        verdict = can_print(Scenario(script, dead, gossip), stdout, STEPS)
-        if verdict:
-            return True
-        undecided = undecided or verdict is None
+        try:
+            if find_any_schedule(Scenario(script, dead, gossip), stdout, STEPS) is not None:
+                return True
+        except BudgetExhaustedError:
+            undecided = True
     return None if undecided else False
 
 

@@ -81,7 +81,7 @@ class Scenario:
         self.plan = make_plan(script, deaths)
         self.network = Network(self.plan)
         self._gossip = gossip
-        self.is_chunked = gossip and self.plan.bytes_put > CHUNK_BYTES
+        self.is_chunked = gossip and sum(len(put.key) + len(put.value) for put in self.plan.puts) > CHUNK_BYTES
         self._undecided: set[int] = set()  # lines
         self._steps: float = STEPS_FOR_ALL_LINES
         self._answers = self._find_answers()

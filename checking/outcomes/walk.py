@@ -59,14 +59,6 @@ def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
     return Outputs(outputs, True, len(outputs))
 
 
-def can_print(scenario: Scenario, stdout: bytes, steps: int) -> bool | None:
-    """Search for one output. Return None if that is inconclusive, because the *steps* have run out."""
-    try:
-        return find_any_schedule(scenario, stdout, steps) is not None
-    except BudgetExhaustedError:
-        return None
-
-
 def find_any_schedule(scenario: Scenario, stdout: bytes, steps: int, is_instant: bool = False) -> Chain | None:
     """Return a schedule for an output, if there is one. Raises BudgetExhaustedError if the search is inconclusive.
 
