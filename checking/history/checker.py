@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict, deque
 from hashlib import blake2b
-from typing import Any, NamedTuple, assert_never
+from typing import Any, NamedTuple, TypedDict, assert_never
 
 from base.formats.causes import read_cause
 from base.formats.commands import CommandName
@@ -78,6 +78,14 @@ class Gap(NamedTuple):
     reason: str
 
 
+class Violations(TypedDict):
+    """The violations of a property that Daadkvs doesn't guarantee."""
+
+    count: int
+    examples: list[str]
+    """A sentence for each of the first few."""
+
+
 class Checker:
     """An incremental checker. `add` and `finish` raise InvalidHistoryError or UnknownVerdictError."""
 
@@ -89,8 +97,7 @@ class Checker:
         self.gap: Gap | None = None
         """The first gap. A violation after it makes the verdict unknown instead of invalid."""
         self.undecided = 0
-        self.broken: dict[str, list[str]] = {"Monotonic Writes": [], "Writes Follow Reads": []}
-        self.broken_count = dict.fromkeys(self.broken, 0)
+        self.broken = {name: Violations(count=0, examples=[]) for name in ("Monotonic Writes", "Writes Follow Reads")}
         self.has_failures = False
         """Whether any command has failed or was malformed."""
         self.has_answers = False
@@ -401,11 +408,11 @@ class Checker:
             if seen and seen[-1].version > version and session:
                 position = bisect_left(seen, until, key=lambda one: one.line) - 1
                 if position >= 0 and seen[position].version > version:
-                    guarantee = "Monotonic Writes" if seen[position].own else "Writes Follow Reads"
-                    self.broken_count[guarantee] += 1
-                    if len(self.broken[guarantee]) < 3:
+                    broken = self.broken["Monotonic Writes" if seen[position].own else "Writes Follow Reads"]
+                    broken["count"] += 1
+                    if len(broken["examples"]) < 3:
                         earlier = "its earlier write to" if seen[position].own else "what it had read from"
-                        self.broken[guarantee].append(
+                        broken["examples"].append(
                             f"line {line}: server {server} has a client's write from line {until} "
                             f"but not {earlier} {show(name)} (line {seen[position].line})"
                         )

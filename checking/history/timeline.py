@@ -76,7 +76,7 @@ class Timeline:
         self.gossips = gossips
         self._links: dict[int, set[int]] = {}
         self._lingering: list[tuple[LinkIntervals, int]] = []
-        self._partitions: list[Flow] | None = None
+        self._partitions: list[Flow] | None = None  # cached until a server or link changes
 
     def start(self, server: int, time: int) -> None:
         """Start a server and link it to all running servers."""
@@ -86,14 +86,14 @@ class Timeline:
         for other in list(self.running):
             self.link(server, other, time)
         self.running.add(server)
-        self._changed()
+        self._partitions = None
 
     def stop(self, server: int, time: int) -> None:
         """Stop a server and remove its links."""
         for other in list(self._links[server]):
             self.unlink(server, other, time)
         self.running.discard(server)
-        self._changed()
+        self._partitions = None
 
     def die(self, server: int, time: int) -> None:
         """Stop a server that was found dead. The time of death is unknown, so its links stay up for now."""
@@ -117,7 +117,7 @@ class Timeline:
         if other not in self._links[one]:
             self._links[one].add(other)
             self._links[other].add(one)
-            self._changed()
+            self._partitions = None
             if self.gossips:
                 self._open(one, other, time)
 
@@ -126,7 +126,7 @@ class Timeline:
         if self.are_linked(one, other):
             self._links[one].discard(other)
             self._links[other].discard(one)
-            self._changed()
+            self._partitions = None
             if self.gossips:
                 self.neighbours[one][other].ends[-1] = time
 
@@ -170,9 +170,6 @@ class Timeline:
                 if len(part) > 1:
                     self._partitions.append(Flow(frozenset(part), frozenset(part)))
         return self._partitions
-
-    def _changed(self) -> None:
-        self._partitions = None
 
     def _open(self, one: int, other: int, time: int) -> LinkIntervals:
         links = self.neighbours[one].get(other)

@@ -8,11 +8,11 @@ import re
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple, TypedDict
+from typing import Any, BinaryIO, NamedTuple
 
 from base.system.display import printable
 from base.system.text import NotTextError, lines_of
-from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
+from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, Violations, show
 from checking.history.membership import InvalidHistoryError
 from checking.history.schema import find_defect, unknown_command
 
@@ -30,14 +30,6 @@ Excerpt = dict[int, bytes]
 """Some lines of a history, by line number."""
 
 
-class Violations(TypedDict):
-    """The violations of a property that Daadkvs doesn't guarantee."""
-
-    count: int
-    examples: list[str]
-    """A sentence for each of the first few."""
-
-
 class Verdict(NamedTuple):
     """The result of checking a history, with the fields of `check --json`."""
 
@@ -51,17 +43,12 @@ class Verdict(NamedTuple):
 
 def check(path: Path) -> Verdict:
     """Check a history file. Raises OSError."""
-    return check_with_excerpt(path)[0]
-
-
-def check_with_excerpt(path: Path) -> tuple[Verdict, Excerpt]:
-    """Check a history file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
     with path.open("rb") as file:
-        return check_stream(file)
+        return check_stream(file)[0]
 
 
 def check_stream(file: BinaryIO) -> tuple[Verdict, Excerpt]:
-    """Like `check_with_excerpt`, for the rest of an open file."""
+    """Check the rest of an open file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
     try:
         if file.seekable() and file.tell() == 0:
             return _check_lines(lines_of(file), file)
@@ -114,10 +101,7 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
 def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -> Verdict:
     if checker is None:
         return Verdict(result, why, lines, 0, {})
-    broken = {
-        name: Violations(count=checker.broken_count[name], examples=cases) for name, cases in checker.broken.items()
-    }
-    return Verdict(result, why, lines, checker.operations, broken)
+    return Verdict(result, why, lines, checker.operations, checker.broken)
 
 
 def _parse(raw: bytes) -> Any:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from base.diagnostics.tracing import read_run
 from base.system.display import capital, listed
-from checking.history.verdict import check_with_excerpt, format_verdict
+from checking.history.verdict import check_stream, format_verdict
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
@@ -96,7 +96,8 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
                 if printed := _wrapped(map(without_paths, _printed(answer))):
                     output[answer.line] = printed
     timeline = build_timeline(read_run(trace)) if is_traced else None
-    verdict = format_verdict("the script", *check_with_excerpt(history))
+    with history.open("rb") as file:
+        verdict = format_verdict("the script", *check_stream(file))
     verdict = _with_script_lines(verdict, history, script)
     return LessonRun(path.stem, script, output, timeline, without_paths(verdict))
 
