@@ -35,7 +35,6 @@ environment.enter(__name__)
 
 import argparse
 import json
-import os
 import socket
 import statistics
 import time

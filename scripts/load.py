@@ -120,9 +120,9 @@ def _usage(pids: list[int]) -> Usage:
     return Usage(sum(memory), max(memory), descriptors, threads)
 
 
-def row(done: str, usage: dict[str, Usage], kinds: tuple[str, ...] = ("master", "client", "server")) -> str:
+def row(done: str, usage: dict[str, Usage]) -> str:
     """Format a row of the table."""
-    cells = [f"{usage[kind].memory:.1f} ({usage[kind].largest:.1f})" for kind in kinds]
+    cells = [f"{usage[kind].memory:.1f} ({usage[kind].largest:.1f})" for kind in ("master", "client", "server")]
     counts = [f"{sum(one.descriptors for one in usage.values())}", f"{sum(one.threads for one in usage.values())}"]
     return f"| {' | '.join([done, *cells, *counts])} |"
 

@@ -226,6 +226,3 @@ class Workload:
     def _connect(self, client: int, server: int) -> str:
         self._clients[client].append(server)
         return f"createConnection {client} {server}"
-
-
-# -- command-line options - -------------------------------------------------------------------------------
