@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
+from typing import Any
 from unittest.mock import patch
 
 from base.formats.commands import COMMAND_NAMES, CommandName
@@ -24,7 +25,7 @@ from node.protocol.shaping import Shape
 STREAM_LINES = 2000
 """How many lines are read as one stream."""
 
-SMALL_LIMITS = {"MAX_KEY": 12, "MAX_VALUE": 20, "MAX_LINE": 60}
+SMALL_LIMITS: dict[str, Any] = {"MAX_KEY": 12, "MAX_VALUE": 20, "MAX_LINE": 60}
 """The key, value and line limits for half of the streams: low enough for random input to exceed them."""
 
 READ_BYTES = (100, 4096, line_reader.READ_BYTES)
