@@ -34,8 +34,8 @@ MUTANTS = [
     Mutant(
         "batch tokens go to the wrong keys",
         "node/protocol/batches/client_side.py",
-        "self._session.receive(self._keys,",
-        "self._session.receive(self._keys[::-1],",
+        "self._session.receive(keys,",
+        "self._session.receive(keys[::-1],",
         violates(", not NoValue"),
     ),
     Mutant(
@@ -294,8 +294,8 @@ MUTANTS = [
     Mutant(
         "stays are undone from first to last",
         "node/protocol/batches/client_side.py",
-        "self._begun.pop().undo()",
-        "self._begun.pop(0).undo()",
+        "self._begun.pop()",
+        "self._begun.pop(0)",
         violates("a discarded batch has changed the session of"),
     ),
     Mutant(

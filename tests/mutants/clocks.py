@@ -55,7 +55,7 @@ MUTANTS = [
     Mutant(
         "a discarded batch stays in the client's clock",
         "node/protocol/batches/client_side.py",
-        "        self._session.clock = self._clock\n",
+        "            self._session.clock = clock\n",
         "",
         violates("but has heard of"),
     ),

@@ -56,5 +56,5 @@ happened before them, and be replaced. So if a batch with moves loses a server, 
 Only the master ends a prepared batch. If a signal stops the run first, the master truncates all logs. If it is killed,
 the writes, which nobody was told of, survive in some logs.
 
-May import: base/formats/, model.py, node/protocol/session.py.
+May import: base/formats/, model.py, vector_clock.py, node/protocol/session.py.
 """

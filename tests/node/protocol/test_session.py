@@ -23,7 +23,7 @@ from base.formats.messages import (
     Value,
 )
 from model import Model, Pull
-from node.protocol.batches.client_side import SubBatch
+from node.protocol.batches.client_side import ClientBatch
 from node.protocol.session import ServerLostError, Session
 from vector_clock import Dot, NodeClock, Replica, VectorClock, Version
 
@@ -110,10 +110,11 @@ def test_disconnect_while_down() -> None:
 def test_undo_sub_batch() -> None:
     session = having_read(MID)
     clock = NodeClock(VectorClock({Replica(1, 1): 3}), 3)
-    sub_batch = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
-    gets = sub_batch.receive(Reply([None, None, b"v"], [NEW, RIVAL, NEW], clock).pack())
+    batch = ClientBatch(session)
+    batch.begin(msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
+    gets = batch.receive(Reply([None, None, b"v"], [NEW, RIVAL, NEW], clock).pack())
     assert (gets, session.versions(), session.clock) == ([(b"v", NEW.timestamp)], {b"k": NEW, b"new": RIVAL}, clock)
-    sub_batch.undo()
+    batch.undo()
     assert (session.versions(), session.clock) == ({b"k": MID}, NodeClock())
 
 
@@ -267,9 +268,10 @@ class SessionMachine(RuleBasedStateMachine):
         first, self.time = self.time + 1, self.time + len(operations)
         timestamps = list(range(first, self.time + 1))
         keys, values = [key for key, _ in operations], [value for _, value in operations]
-        sub_batch = SubBatch(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
+        batch = ClientBatch(self.sessions[client])
+        columns = batch.begin(msgpack.packb(keys), msgpack.packb([values, timestamps]))
         held = {key: self.held(server, key) for key in KEYS}
-        gets = iter(sub_batch.receive(self.execute(server, sub_batch.columns.operations()).pack()))
+        gets = iter(batch.receive(self.execute(server, columns.operations()).pack()))
         for key, value, timestamp in zip(keys, values, timestamps, strict=True):
             if value is None:
                 self.oracle.read(client, key, next(gets), held[key])

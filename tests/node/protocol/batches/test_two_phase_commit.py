@@ -14,7 +14,7 @@ from support.versions import version_of
 from base.formats.messages import NoValue, Operation, Reply, StaleAnswers, Stored, Value
 from checking.simulator.cluster import MemoryLog
 from model import Decision
-from node.protocol.batches.client_side import ClientBatch, SubBatch
+from node.protocol.batches.client_side import ClientBatch
 from node.protocol.batches.master_side import Batch, ClientAnswer, Committed, Discarded, Route
 from node.protocol.batches.messages import ANSWER_BYTES, END, WireSubBatch
 from node.protocol.batches.server_side import reply_bytes
@@ -47,7 +47,7 @@ class LocalCalls:
     def __init__(self, ahead: Collection[tuple[int, bytes]] = (), limit_of_server_1: int = 1000) -> None:
         self.servers = {0: started_peer(0), 1: started_peer(1, limit_of_server_1)}
         self.sessions = {client: Session() for client in SERVER_OF}
-        self._sub_batches: dict[int, SubBatch] = {}
+        self._batches: dict[int, ClientBatch] = {}
         for client, key in ahead:
             self.sessions[client].restore([key], {key: version_of(99, Dot(Replica(9, 1), 1))})
 
@@ -64,17 +64,18 @@ class LocalCalls:
     def send(self, client: int, batch_id: int, sub_batches: tuple[WireSubBatch, ...]) -> None:
         ((server, turn, keys, payload),) = sub_batches  # the simulator has the clients that move
         peer, _ = self.servers[server]
-        sub_batch = self._sub_batches[client] = SubBatch(self.sessions[client], keys, payload)
+        self._batches[client] = ClientBatch(self.sessions[client])
+        columns = self._batches[client].begin(keys, payload)
         batch = peer.batches.open(batch_id)
         assert batch is not None
-        if batch.add(client, turn, sub_batch.columns.operations(client)):
+        if batch.add(client, turn, columns.operations(client)):
             assert batch.is_complete, "without moves, a server decides once"
             peer.prepare_batch(batch)
 
     def wait(self, client: int) -> ClientAnswer | None:
         peer, _ = self.servers[SERVER_OF[client]]
         reply = peer.batches.latest.replies.get(client)
-        return ClientAnswer(None if reply is None else self._sub_batches[client].receive(reply), {})
+        return ClientAnswer(None if reply is None else self._batches[client].receive(reply), {})
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         for server in servers:
@@ -86,7 +87,7 @@ class LocalCalls:
         return ()
 
     def undo(self, client: int) -> None:
-        self._sub_batches[client].undo()
+        self._batches[client].undo()
 
     def never(self, *_: Any) -> Any:
         raise AssertionError("no server fails here")
