@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, get_type_hints
+from typing import NamedTuple
 
 from base.formats import validation
 from node.protocol.batches.messages import ANSWER_BYTES
@@ -33,14 +33,8 @@ class ServerOptions(NamedTuple):
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> ServerOptions:
-        """Decode a msgpack map of all fields. Raises ValueError for anything else."""
-        return cls(**validation.unpack(packed, _are_options, "surrogateescape"))
+        """Decode a msgpack array of all fields. Raises ValueError for anything else."""
+        return cls(*validation.unpack(packed, _are_options, "surrogateescape"))
 
 
-_checks = {name: validation.checker(hint) for name, hint in get_type_hints(ServerOptions).items()}
-
-
-def _are_options(value: Any) -> bool:
-    return (
-        type(value) is dict and value.keys() == _checks.keys() and all(_checks[name](value[name]) for name in _checks)
-    )
+_are_options = validation.checker(ServerOptions)

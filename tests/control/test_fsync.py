@@ -143,7 +143,7 @@ from vector_clock import NodeClock
 run_directory, folder = sys.argv[1:]
 options = server.ServerOptions(0, 1, folder, 0.0, "interval", 10.0, True)
 service = watchdog.Watchdog(0, run_directory)
-pid, address = service.exposed_join_server(transport.new_address(run_directory, "0"), msgpack.packb(options._asdict()))
+pid, address = service.exposed_join_server(transport.new_address(run_directory, "0"), msgpack.packb(options))
 remote = transport.Remote(address, {LIMIT_SECONDS})
 remote.call(("state", {LIMIT_SECONDS}))
 remote.call(("put", b"k", b"unsynced", 1, NodeClock().to_wire()))
