@@ -223,12 +223,11 @@ class Remote:
     A CallError closes it for good, except for UnresponsiveError and RemoteError.
     """
 
-    def __init__(self, address: str | socket.socket, timeout: float, traced: bool = True) -> None:
+    def __init__(self, address: str | socket.socket, timeout: float) -> None:
         """Connect to *address*, or wrap a connected socket. Raises UnreachableError, UnresponsiveError.
 
-        *timeout* applies to each call, in seconds. *traced* says whether calls appear in the trace of a traced run.
+        *timeout* applies to each call, in seconds.
         """
-        self._traced = traced
         self.timeout = timeout
         self.waiting = False
         """Whether a thread is waiting for an answer."""
@@ -258,13 +257,12 @@ class Remote:
         *stamp* is the trace stamp of a call that started earlier and was delayed.
         """
         name, args = call[0], call[1:]
-        traced = self._traced and tracing.on
-        passed = (stamp or tracing.stamp("call", name), *args) if traced else args
+        passed = (stamp or tracing.stamp("call", name), *args) if tracing.on else args
         try:
             reply = self._connection.call(name, passed)
         except EOFError as error:
             raise self._close_with_error(self._drain() or error) from error
-        return Pending(self, reply, name, traced)
+        return Pending(self, reply, name, tracing.on)
 
     def notify(self, call: Call[object]) -> None:
         """Send a call whose answer will be ignored. Raises CallError.
