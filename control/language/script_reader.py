@@ -77,14 +77,6 @@ class Script:
                 return step
         return None
 
-    def wait(self) -> None:
-        """Wait until a line is available or the script has ended."""
-        self.reader.wait()
-
-    def has_backlog(self) -> bool:
-        """Check whether input beyond the next line is buffered, so that a batch may be possible."""
-        return self.reader.has_backlog()
-
     def take(self, accept: Callable[[bytes], bool], limit: int = MAX_TAKEN_LINES) -> RawLines:
         """Take up to *limit* lines that have already arrived, until *accept* rejects one. Never blocks."""
         taken: list[bytes] = []

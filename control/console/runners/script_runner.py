@@ -120,8 +120,9 @@ class ScriptRunner:
         while True:
             commands = 0
             if pending is None:
-                script.wait()
-                if self._arguments.batching and script.has_backlog() and not (commands := self._run_joins(script)):
+                script.reader.wait()
+                may_batch = self._arguments.batching and script.reader.has_backlog()
+                if may_batch and not (commands := self._run_joins(script)):
                     pending = self._collect(script)
             if pending is not None:
                 self._hold.before_step(is_command=pending.draft.batch.size > 0, lines=len(pending.lines))
