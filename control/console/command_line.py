@@ -44,12 +44,6 @@ def seconds(text: str) -> float:
     return value
 
 
-def _bytes(text: str) -> int:
-    if not re.fullmatch("[0-9]{1,18}", text):
-        raise argparse.ArgumentTypeError(f"not a number of bytes: {text!r}")
-    return int(text)
-
-
 def _engine(text: str) -> str:
     if not re.fullmatch(re.escape(ENGINE) + r"(tls|tcp)://[^/\s]+:[0-9]{1,5}", text):
         raise argparse.ArgumentTypeError(f"not of the form {ENGINE}tls://HOST:PORT: {text!r}")
@@ -58,7 +52,7 @@ def _engine(text: str) -> str:
     return text
 
 
-def _seed(text: str) -> int:
+def _number(text: str) -> int:
     if not re.fullmatch("[0-9]{1,18}", text):
         raise argparse.ArgumentTypeError(f"not a number of 1 to 18 digits: {text!r}")
     return int(text)
@@ -268,7 +262,7 @@ def _add_link_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--seed",
         metavar="N",
-        type=_seed,
+        type=_number,
         help="the seed for random delays and losses (default: a random number, which --history records)",
     )
 
@@ -314,7 +308,7 @@ def _add_master_options(parser: argparse.ArgumentParser) -> None:
         "overwritten, unless it is a script or an input)",
     )
     # For tests: servers abort a batch whose answers exceed this size. The output does not change.
-    parser.add_argument("--batch-limit", metavar="BYTES", type=_bytes, help=argparse.SUPPRESS)
+    parser.add_argument("--batch-limit", metavar="BYTES", type=_number, help=argparse.SUPPRESS)
 
 
 def _add_engine_options(parser: argparse.ArgumentParser) -> None:
