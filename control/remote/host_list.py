@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterable
 from itertools import product
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from base.system.display import shown
 from base.system.text import NotTextError, clean
@@ -128,17 +128,11 @@ def natural_key(name: str) -> list[str | int]:
 _RULE = re.compile(r"(\d{1,18})\s*(?:-\s*(\d{1,18})\s*)?:\s*(\S.*)", re.ASCII)
 
 
-class PlacementRule(NamedTuple):
-    """One line of a placement file: `ID: HOST` or `FIRST-LAST: HOST`."""
-
-    ids: range
-    host: str
-
-
 class PlacementRules:
     """The hosts that the user has chosen for particular ids. Later rules override earlier ones."""
 
-    def __init__(self, rules: Iterable[PlacementRule] = ()) -> None:
+    def __init__(self, rules: Iterable[tuple[range, str]] = ()) -> None:
+        """Each rule is a line `ID: HOST` or `FIRST-LAST: HOST`, as its ids and its host."""
         self._rules = list(rules)
 
     @classmethod
@@ -161,9 +155,9 @@ class PlacementRules:
             first, last = int(match[1]), int(match[2] or match[1])
             if last < first:
                 raise ValueError(f"line {number}: the range {first}-{last} is empty")
-            rules.append(PlacementRule(range(first, last + 1), match[3]))
+            rules.append((range(first, last + 1), match[3]))
         return cls(rules)
 
     def host_of(self, node_id: int) -> str | None:
         """Return the host chosen for a server or client, if any."""
-        return next((rule.host for rule in reversed(self._rules) if node_id in rule.ids), None)
+        return next((host for ids, host in reversed(self._rules) if node_id in ids), None)
