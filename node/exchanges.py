@@ -29,6 +29,7 @@ import msgpack
 
 from base.diagnostics import debugging, module_output, tracing
 from base.formats.messages import PullProgress, pack_context
+from base.formats.wal import StorageError
 from base.rpc import transport
 from base.rpc.stubs import SERVER, Call
 from node import delayed_calls
@@ -116,19 +117,17 @@ class Exchanges:
         peer: Peer,
         lock: threading.Lock,
         timeout: float,
-        log_error: type[Exception],
         wait_for_batch: Callable[[], None],
         after_append: Callable[[], None],
     ) -> None:
         """Prepare to run exchanges for *peer*, which *lock* guards. Neighbours have *timeout* seconds to answer.
 
-        *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_batch*
-        blocks while a batch has exchanges paused, and *after_append* is called when the log may have grown.
+        Both callbacks run with the lock held: *wait_for_batch* blocks while a batch has exchanges paused, and
+        *after_append* is called when the log may have grown.
         """
         self._peer = peer
         self._lock = lock
         self._merging = threading.Lock()  # taken before `_lock`
-        self._log_error = log_error
         self._wait_for_batch = wait_for_batch
         self._after_append = after_append
         self._for_master = ConnectionPool(timeout, self._send)
@@ -235,7 +234,7 @@ class Exchanges:
                 faulty.append((ended.neighbour, str(failure)))
             elif isinstance(failure, transport.CallError):
                 unreachable.append(ended.neighbour)
-            elif isinstance(failure, self._log_error):
+            elif isinstance(failure, StorageError):
                 refusal = str(failure)
             else:
                 raise failure
@@ -318,7 +317,7 @@ class Exchanges:
         try:
             for due in self._run(exchange, is_gossip=True):
                 self._await_delay(exchange, due)
-        except (transport.CallError, ExchangeAbortedError, self._log_error):
+        except (transport.CallError, ExchangeAbortedError, StorageError):
             self._end_gossip(exchange, has_failed=True)
         except Exception as error:
             with self._wake:

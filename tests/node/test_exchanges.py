@@ -191,7 +191,7 @@ def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, 
 
 def test_release_keeps_the_timer_and_resuming_restarts_it() -> None:
     peer, lock = Peer(Replica(0, 1), 1.0), threading.Lock()
-    exchanges = Exchanges(peer, lock, FOREVER, OSError, lambda: None, lambda: None)
+    exchanges = Exchanges(peer, lock, FOREVER, lambda: None, lambda: None)
     peer.gossip.schedule(-10.0)
     with lock:
         for end_pause, is_overdue in ((exchanges.release_gossip, True), (exchanges.resume_gossip, False)):

@@ -16,7 +16,6 @@ from support.models import UnloggedModel
 
 import model
 from base.formats.messages import Operation
-from base.formats.wal import StorageError
 from checking.simulator.measurements import TimedCluster, topology
 from control.membership import Membership, ServerEntry
 from control.probing import ProbeResult
@@ -76,7 +75,7 @@ def test_merge_runs_outside_the_lock_in_counted_steps(socket_folder: Path) -> No
                 peer.update_membership(host.links.since(0), 0.0)
                 add_siblings(peer.model, siblings, KEYS)
                 merges = peer.model.merges
-                exchanges = Exchanges(peer, lock, LIMIT_SECONDS, StorageError, lambda: None, lambda: None)
+                exchanges = Exchanges(peer, lock, LIMIT_SECONDS, lambda: None, lambda: None)
                 finish_pull(exchanges.pull_from, [3], LIMIT_SECONDS)
                 exchanges._for_master.trim(in_use=(), limit=0)
             assert (len(peer.model.siblings()), peer.model.merges - merges) == ((siblings + 1) * len(KEYS), len(KEYS))
