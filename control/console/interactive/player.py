@@ -10,7 +10,7 @@ from io import FileIO
 from typing import Protocol
 
 from base.system.text import stripped
-from control.console.interactive.questions import ENTER, ESCAPE, QuestionConsole, asking, read_key
+from control.console.interactive.questions import ENTER, ESCAPE, QuestionConsole, ask
 from control.console.output.status import wrapped
 from control.console.output.terminal import blank_unprintable
 from control.console.output.text_output import line_formatter
@@ -103,17 +103,9 @@ class Player:
 
     def _confirm_step(self) -> bool:
         """Wait for Enter (True) or Escape (False)."""
-        while (key := _ask_about_step(self._console)) in INSPECT_KEYS:
+        while (key := ask(self._console, STEP_QUESTION, (*ENTER, ESCAPE, *INSPECT_KEYS))) in INSPECT_KEYS:
             self._console.inspect(INSPECT_KEYS[key])
         return key != ESCAPE
-
-
-def _ask_about_step(console: PlayerConsole) -> bytes:
-    """Show the question before a step until one of its keys is pressed, and return that key."""
-    with asking(console, STEP_QUESTION):
-        while (key := read_key(console)) not in (*ENTER, ESCAPE, *INSPECT_KEYS):
-            pass
-    return key
 
 
 def _open(name: str) -> FileIO:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 import re
 import select
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Container
 from typing import Protocol
 
 from control.console.output import terminal
@@ -50,13 +49,14 @@ class QuestionConsole(Protocol):
         """Write to the terminal."""
 
 
-@contextmanager
-def asking(console: QuestionConsole, question: str) -> Iterator[None]:
-    """Show a question during this block, in which `read_key` may be called."""
+def ask(console: QuestionConsole, question: str, keys: Container[bytes]) -> bytes:
+    """Show a question until one of its *keys* is pressed, and return that key. They must include Escape."""
     with terminal.cbreak_mode(resumed=lambda: console.show(f"\r{question}")):
         console.show(question)
-        yield
+        while (key := read_key(console)) not in keys:
+            pass
     console.show(terminal.ERASE_LINE if console.supports_ansi else "\n")
+    return key
 
 
 def read_key(console: QuestionConsole) -> bytes:
