@@ -15,7 +15,7 @@ from base.formats.limits import EXIT_TIMEOUT_SECONDS
 from base.formats.store_folder import cut_batch, folder_of, holds_store
 from base.processes.run_directory import RunDirectory, check_length
 from base.processes.spawner import ForkServer, RoleName, Roles
-from base.rpc import transport
+from base.rpc import addresses, transport
 from control.language.grammar import CommandError
 
 
@@ -115,7 +115,7 @@ class LocalHost:
         self._remote_stores = remote_stores
         self._stores = data_directory or run.make_stores()
         check_length(self._stores)
-        transport.check_socket_directory(run.path)
+        addresses.check_socket_directory(run.path)
         self._fork_server = ForkServer(load_roles, run.path, run.remove_folders, timeout)
         try:
             run.record_fork_server(self._fork_server.pid)
@@ -127,7 +127,7 @@ class LocalHost:
         return self._fork_server.start(role, node_id, name)
 
     def new_address(self, name: str) -> str:
-        return transport.new_address(self._run.path, name)
+        return addresses.new_address(self._run.path, name)
 
     def connect(self, address: str, timeout: float) -> transport.Remote:
         return transport.Remote(address, timeout)

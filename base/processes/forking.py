@@ -16,7 +16,7 @@ from functools import partial
 from itertools import pairwise
 
 from base.diagnostics import debugging, module_output, tagged_output
-from base.rpc import transport
+from base.rpc import addresses, interrupts, transport
 from base.system.descriptors import open_files, possible_descriptors
 
 setproctitle: Callable[[str], None] | None = None
@@ -90,7 +90,7 @@ def fork_listening(
     """
     listener = None
     try:
-        listener = bound = transport.listen(address)
+        listener = bound = addresses.listen(address)
 
         def serve() -> None:
             bound.listen(socket.SOMAXCONN)  # again, so that callers see this process as their peer, not its parent
@@ -100,7 +100,7 @@ def fork_listening(
         return pid, bound.address
     except (OSError, MemoryError) as error:
         if listener is not None:
-            transport.discard(address)
+            addresses.discard(address)
         raise transport.ResourceLimitError(f"can't start a process: {transport.describe_error(error)}") from error
     finally:
         if listener is not None:
@@ -115,7 +115,7 @@ def exit_signal_of(wait_status: int) -> int:
 def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: bool) -> None:
     tagged_output.process = name
     sys.stdin, sys.stdout, sys.stderr = debugging.NoInput(), tagged_output.stream, tagged_output.stream
-    transport.set_interrupt_fd(None)
+    interrupts.set_interrupt_fd(None)
     if new_session:
         os.setsid()
         for signum in TERMINAL_SIGNALS:

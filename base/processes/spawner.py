@@ -33,7 +33,7 @@ from typing import Literal, NoReturn
 from base.diagnostics import debugging
 from base.formats.limits import DYING_SECONDS, END_TIMEOUT_SECONDS, PROBE_SECONDS
 from base.processes.forking import exit_signal_of, fork, fork_listening, inherit
-from base.rpc import transport
+from base.rpc import addresses, transport
 from base.rpc.fair_deadline import FairDeadline
 from base.rpc.stubs import Call, stub
 from base.system import process_table
@@ -61,7 +61,7 @@ class ForkService(transport.Service):
     """The calls that the master makes to the fork server."""
 
     def __init__(self, roles: Roles, run_directory: str, listen_at: str = "") -> None:
-        """Serve *roles*. Children listen in the run directory, or at *listen_at* (see `transport.new_address`)."""
+        """Serve *roles*. Children listen in the run directory, or at *listen_at* (see `addresses.new_address`)."""
         self._roles = roles
         self._run_directory = run_directory
         self._listen_at = listen_at or run_directory
@@ -76,7 +76,7 @@ class ForkService(transport.Service):
         started = fork_listening(
             f"{role} {node_id}",
             self._run_directory,
-            transport.new_address(self._listen_at, name),
+            addresses.new_address(self._listen_at, name),
             (),
             lambda listener: self._roles[role](listener, node_id, self._run_directory),
         )
@@ -90,7 +90,7 @@ class ForkService(transport.Service):
             pid, address = self._children.pop(name)
             os.kill(pid, signal.SIGKILL)
             os.waitpid(pid, 0)
-            transport.discard(address)
+            addresses.discard(address)
 
     def exposed_exit_signal(self, pid: int) -> int:
         """Wait briefly for a child that seems to be dying. Return the signal that killed it, or 0."""
@@ -233,7 +233,7 @@ class ForkServer:
         def main() -> None:
             os.chdir(run_directory)
             inherit(children_alive, master_sentinel)
-            transport.allow_master(master, master_sentinel)
+            addresses.allow_master(master, master_sentinel)
             _main(theirs, load_roles, run_directory, remove_folders)
 
         self.pid = fork(

@@ -22,16 +22,7 @@ from contextlib import ExitStack, closing
 from typing import Any, Generic, NoReturn, TypeVar
 
 from base.diagnostics import debugging, module_output, tracing
-from base.rpc.addresses import (
-    accept_only,
-    allow_master,
-    check_socket_directory,
-    connect,
-    discard,
-    listen,
-    new_address,
-    peer_pids,
-)
+from base.rpc.addresses import connect, peer_pids
 from base.rpc.connection import ClosedByPeerError, Connection, ProtocolError, ResultSlot, close_reason_frame
 from base.rpc.errors import (
     CallError,
@@ -42,22 +33,15 @@ from base.rpc.errors import (
     describe_error,
 )
 from base.rpc.fair_deadline import Awaited, CallDeadline
-from base.rpc.interrupts import (
-    CallInterruptedError,
-    check_interrupt,
-    clear_interrupt,
-    defer_interrupts,
-    set_interrupt_fd,
-)
+from base.rpc.interrupts import CallInterruptedError
 from base.rpc.listener import Listener
 from base.rpc.service import Service
-from base.rpc.stream import HANGUP, MAX_MESSAGE, StalledError
+from base.rpc.stream import HANGUP, StalledError
 from base.rpc.stubs import Call
 from base.system.deadline import TimeBudget
 
-__all__ = [  # re-exported, so that other layers need only this module
+__all__ = [  # re-exported, so that making and serving calls needs only this module
     "HANGUP",
-    "MAX_MESSAGE",
     "CallError",
     "CallInterruptedError",
     "Listener",
@@ -66,18 +50,7 @@ __all__ = [  # re-exported, so that other layers need only this module
     "Service",
     "UnreachableError",
     "UnresponsiveError",
-    "accept_only",
-    "allow_master",
-    "check_interrupt",
-    "check_socket_directory",
-    "clear_interrupt",
-    "connect",
-    "defer_interrupts",
     "describe_error",
-    "discard",
-    "listen",
-    "new_address",
-    "set_interrupt_fd",
 ]
 
 # -- serving -----------------------------------------------------------------------------------------------

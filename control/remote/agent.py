@@ -31,7 +31,7 @@ from base.formats.wal import StorageError
 from base.processes.forking import inherit
 from base.processes.run_directory import RunDirectory, check_length
 from base.processes.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
-from base.rpc import tls, transport
+from base.rpc import addresses, tls, transport
 from base.rpc.tls import Credentials
 from base.system import process_table
 from base.system.deadline import Deadline
@@ -254,9 +254,9 @@ class _Agent:
         self._children_sentinel, self._children_writer = os.pipe()
         agent_sentinel, self._agent_writer = os.pipe()
         inherit(self._children_writer, agent_sentinel)
-        transport.allow_master(None, agent_sentinel)
+        addresses.allow_master(None, agent_sentinel)
         self._address_prefix = f"tls:{config.ip or _ssh_server_ip()}"
-        self._listener = transport.listen(transport.new_address(self._address_prefix, "agent"))
+        self._listener = addresses.listen(addresses.new_address(self._address_prefix, "agent"))
 
     def _lock_data_directory(self) -> None:
         try:

@@ -22,7 +22,7 @@ from base.formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
 from base.formats.store_folder import folder_of
 from base.formats.wal import StorageError
 from base.processes.spawner import RoleName, exit_signal, start
-from base.rpc import tls, transport
+from base.rpc import addresses, tls, transport
 from base.rpc.stubs import Call, stub
 from base.system.deadline import Deadline
 from control.remote.backend import Backend, HostInfo
@@ -151,7 +151,7 @@ class RemoteHost:
         return start(self._agent, f"the agent on host {self.name}", role, node_id, name)
 
     def new_address(self, name: str) -> str:
-        return transport.new_address(f"tls:{self.endpoint.ip}", name)
+        return addresses.new_address(f"tls:{self.endpoint.ip}", name)
 
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill a process. If the agent doesn't answer, kill the agent and everything that it started."""

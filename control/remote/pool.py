@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from base.diagnostics import tracing
 from base.processes.run_directory import Agent, RunDirectory, checkout_hash
-from base.rpc import tls, transport
+from base.rpc import interrupts, tls, transport
 from base.system.deadline import Deadline
 from control.hosts import EngineError
 from control.remote.agent import AgentConfig
@@ -214,7 +214,7 @@ def _in_parallel(calls: Iterable[Callable[[], T]], timeout: float) -> list[Futur
     def all_done(seconds: float) -> bool:
         pending = wait(futures, min(seconds, INTERRUPT_SECONDS)).not_done
         if pending:
-            transport.check_interrupt()
+            interrupts.check_interrupt()
         return not pending
 
     for call in calls:

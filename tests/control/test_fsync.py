@@ -136,14 +136,14 @@ def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Pa
 CRASH_A_SERVER = f"""
 import os, signal, sys
 import msgpack, server, watchdog
-from base.rpc import transport
+from base.rpc import addresses, transport
 from vector_clock import NodeClock
 
 {NO_PERIODIC_SYNC}
 run_directory, folder = sys.argv[1:]
 options = server.ServerOptions(0, 1, folder, 0.0, "interval", 10.0, True)
 service = watchdog.Watchdog(0, run_directory)
-pid, address = service.exposed_join_server(transport.new_address(run_directory, "0"), msgpack.packb(options))
+pid, address = service.exposed_join_server(addresses.new_address(run_directory, "0"), msgpack.packb(options))
 remote = transport.Remote(address, {LIMIT_SECONDS})
 remote.call(("state", {LIMIT_SECONDS}))
 remote.call(("put", b"k", b"unsynced", 1, NodeClock().to_wire()))

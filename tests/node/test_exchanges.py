@@ -20,7 +20,7 @@ from support.errors import died
 from support.lone_server import MIB, Host, connect, hosted, used
 
 from base.diagnostics import tracing
-from base.rpc import transport
+from base.rpc import addresses, transport
 from base.rpc.connection import Connection
 from base.rpc.stream import Channel
 from node.exchanges import Exchanges
@@ -138,7 +138,7 @@ def test_stalled_exchange_holds_up_no_other(step: str, socket_folder: Path) -> N
     with ExitStack() as stack:
         host = stack.enter_context(hosted(socket_folder, timeout=FOREVER))
         stalled, healthy = (
-            stack.enter_context(transport.listen(transport.new_address(str(socket_folder), name))) for name in "01"
+            stack.enter_context(addresses.listen(addresses.new_address(str(socket_folder), name))) for name in "01"
         )
         for listener in (stalled, healthy):
             listener.settimeout(LIMIT_SECONDS)
@@ -171,7 +171,7 @@ def test_stalled_exchange_holds_up_no_other(step: str, socket_folder: Path) -> N
 @pytest.mark.long
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, socket_folder: Path) -> None:
-    with hosted(socket_folder) as host, transport.listen(transport.new_address(str(socket_folder), "0")) as neighbour:
+    with hosted(socket_folder) as host, addresses.listen(addresses.new_address(str(socket_folder), "0")) as neighbour:
 
         def is_contacted(seconds: float) -> bool:
             return bool(select.select([neighbour], [], [], seconds)[0])
@@ -217,7 +217,7 @@ def test_pause_cancels_an_exchange_in_flight(socket_folder: Path) -> None:
         (socket_folder / "0").mkdir()
         source = stack.enter_context(hosted(socket_folder / "0", server=0))
         host = stack.enter_context(hosted(socket_folder, timeout=FOREVER))
-        relay = stack.enter_context(transport.listen(transport.new_address(str(socket_folder), "relay")))
+        relay = stack.enter_context(addresses.listen(addresses.new_address(str(socket_folder), "relay")))
         relay.settimeout(LIMIT_SECONDS)
         host.links = source.links
         host.links.start(0, relay.address)

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 from base import environment
 from base.diagnostics import tracing
 from base.environment import ROOT
-from base.rpc import transport
+from base.rpc import interrupts, transport
 from base.system.display import printable
 from base.system.text import from_text, is_blank_or_comment, read_word, stripped, to_text, trim
 from control.console.interactive.completion import (
@@ -106,7 +106,7 @@ class Prompt:
         self.wakeup_fd, self._wakeup_writer = os.pipe()
         for fd in (self.wakeup_fd, self._wakeup_writer):
             os.set_blocking(fd, False)
-        transport.set_interrupt_fd(self.wakeup_fd)
+        interrupts.set_interrupt_fd(self.wakeup_fd)
         self.terminal_fd = terminal.open_for_writing()
         self.supports_ansi = terminal.supports_ansi(self.terminal_fd)
         self._indicator = WaitIndicator(
@@ -132,7 +132,7 @@ class Prompt:
     def interrupt(self, *_: object) -> None:
         """Handle SIGINT. A second one ends the grace period of a script's command."""
         if self._interrupted:
-            transport.defer_interrupts(0)
+            interrupts.defer_interrupts(0)
         self._interrupted = self._indicator.echoed = True
 
     @property
@@ -453,12 +453,12 @@ class Prompt:
 
     def run_step(self, step: ScriptStep) -> None:
         """Run one step of a script, with a grace period."""
-        transport.defer_interrupts(GRACE_SECONDS)
+        interrupts.defer_interrupts(GRACE_SECONDS)
         try:
             with self._indicating_wait():
                 self._runner.run_step(step)
         finally:
-            transport.defer_interrupts(0)
+            interrupts.defer_interrupts(0)
         self._remember_key(step)
 
     def _report(self, name: str = "") -> None:

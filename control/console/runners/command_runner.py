@@ -10,7 +10,7 @@ from base.diagnostics import debugging, tracing
 from base.formats.causes import OTHER, Cause
 from base.formats.commands import Command
 from base.formats.messages import CommandOutcome
-from base.rpc import transport
+from base.rpc import interrupts, transport
 from control import trace_events
 from control.cluster import Cluster
 from control.console.output.text_output import TextOutput
@@ -192,7 +192,7 @@ class CommandRunner:
         elif isinstance(error, grammar.CommandError):
             text, uncertain, cause = str(error), None, error.cause
         elif isinstance(error, transport.CallInterruptedError):
-            transport.clear_interrupt()
+            interrupts.clear_interrupt()
             is_read_only = command.name in ("get", "printStore")
             text = "gave up waiting" if is_read_only else "gave up waiting; it may still take effect"
         else:

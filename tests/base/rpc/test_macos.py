@@ -12,7 +12,7 @@ sys.platform = "darwin"
 
 REFUSED_AT_FIRST = """
 import socket
-from base.rpc import transport
+from base.rpc import addresses, transport
 
 listener = socket.socket(socket.AF_UNIX)
 listener.bind(sys.argv[1])
@@ -26,7 +26,7 @@ def listen_on_third_attempt(event, _):
             listener.listen()
 
 sys.addaudithook(listen_on_third_attempt)
-transport.connect("unix:" + sys.argv[1], 30).close()
+addresses.connect("unix:" + sys.argv[1], 30).close()
 print(attempts)
 """
 

@@ -22,7 +22,7 @@ from rpyc.utils.factory import unix_connect
 from support.lone_server import GET, MIB, NO_CLOCK, Host, connect, used
 
 from base.formats.messages import Reply
-from base.rpc import transport
+from base.rpc import addresses, stream, transport
 from base.rpc.connection import SERVICE_ID
 from base.system.process_table import memory
 from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run_directory, wait_until
@@ -54,7 +54,7 @@ def bomb() -> bytes:
 
 INVALID_FRAMES = {
     "a huge length": struct.pack("!LB", 0xFFFFFFFF, 0) + b"x" * 100,
-    "a length just too large": struct.pack("!LB", transport.MAX_MESSAGE, 0) + b"x" * 100,
+    "a length just too large": struct.pack("!LB", stream.MAX_MESSAGE, 0) + b"x" * 100,
     "compressed": frame(zlib.compress(b"\1\x10\x00"), 1),
     "a bomb": frame(bomb(), 1),
     "no kind of message": frame(b"\x09\x00"),
@@ -162,14 +162,14 @@ print(guest.recv(1), flush=True)
 
 def test_outsider_cannot_take_first_connection(socket_folder: Path) -> None:
     """A watchdog and a client serve only the first process that connects."""
-    address = transport.new_address(str(socket_folder), "one")
-    listener = transport.listen(address)
+    address = addresses.new_address(str(socket_folder), "one")
+    listener = addresses.listen(address)
     path = address.removeprefix("unix:")
     arguments = [sys.executable, "-c", OUTSIDER, path]
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, start_new_session=True) as outsider:
         assert outsider.stdout is not None
         assert outsider.stdout.readline() == b"waiting\n"
-        with closing(connect(path)) as ours, closing(transport.accept_only(listener)) as served:
+        with closing(connect(path)) as ours, closing(addresses.accept_only(listener)) as served:
             ours.sendall(b"it is me")
             assert served.recv(100) == b"it is me"
         assert outsider.stdout.readline() == b"b''\n"
@@ -177,7 +177,7 @@ def test_outsider_cannot_take_first_connection(socket_folder: Path) -> None:
 
 def test_connect_waits_for_full_backlog(socket_folder: Path) -> None:
     """Otherwise a server with many pending connections would be considered dead."""
-    address = transport.new_address(str(socket_folder), "besieged")
+    address = addresses.new_address(str(socket_folder), "besieged")
     path = address.removeprefix("unix:")
     with closing(socket.socket(socket.AF_UNIX)) as listener:
         listener.bind(path)

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 from support import unauthenticated
 
-from base.rpc import transport
+from base.rpc import addresses, transport
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.txt")
@@ -47,7 +47,7 @@ class EchoServer:
     """Serves `Echo` from a thread. `services` has one entry per admitted client."""
 
     def __init__(self) -> None:
-        self.listener = transport.listen(transport.new_address(PREFIX, "host"))
+        self.listener = addresses.listen(addresses.new_address(PREFIX, "host"))
         self.address = self.listener.address
         self.port = int(self.address.rpartition(":")[2])
         self.services: list[Echo] = []
@@ -95,13 +95,13 @@ def test_pipelined_replies(host: EchoServer) -> None:
 
 
 def test_close_is_seen_without_reading(host: EchoServer) -> None:
-    ours = transport.connect(host.address, LIMIT_SECONDS)
+    ours = addresses.connect(host.address, LIMIT_SECONDS)
     with closing(transport.Remote(ours, LIMIT_SECONDS)) as caller:
         assert caller.call(("execute", b"x")) == b"x" and caller.alive
         assert not ready(ours)  # nothing comes unasked, such as a session ticket
-    other = transport.listen(transport.new_address(PREFIX, "other"))
+    other = addresses.listen(addresses.new_address(PREFIX, "other"))
     admitted: list[socket.socket] = []
-    admitting = threading.Thread(target=lambda: admitted.append(transport.accept_only(other)))
+    admitting = threading.Thread(target=lambda: admitted.append(addresses.accept_only(other)))
     admitting.start()
     with closing(transport.Remote(other.address, LIMIT_SECONDS)) as caller:
         admitting.join()
@@ -118,7 +118,7 @@ def ready(sock: socket.socket) -> bool:
 
 def test_abort_from_another_thread() -> None:
     tls.use(AUTHORITY.issue("a test"))
-    with closing(transport.listen(transport.new_address(PREFIX, "mute"))) as listener:
+    with closing(addresses.listen(addresses.new_address(PREFIX, "mute"))) as listener:
         admitting = threading.Thread(target=listener.admit)
         admitting.start()
         caller = transport.Remote(listener.address, LIMIT_SECONDS)
@@ -156,7 +156,7 @@ def fail_connection(host: EchoServer, operation: str) -> None:
 
 def test_unresponsive_and_unreachable() -> None:
     tls.use(AUTHORITY.issue("a test"))
-    with closing(transport.listen(transport.new_address(PREFIX, "frozen"))) as listener:
+    with closing(addresses.listen(addresses.new_address(PREFIX, "frozen"))) as listener:
         with pytest.raises(transport.UnresponsiveError):
             transport.Remote(listener.address, 0.2)
         address = listener.address
@@ -207,7 +207,7 @@ def test_peer_without_tls() -> None:
         answering = threading.Thread(target=answer)
         answering.start()
         with pytest.raises(transport.UnreachableError, match="WRONG_VERSION_NUMBER"):
-            transport.connect(f"{PREFIX}:{server.getsockname()[1]}", LIMIT_SECONDS)
+            addresses.connect(f"{PREFIX}:{server.getsockname()[1]}", LIMIT_SECONDS)
         answering.join()
 
 
@@ -219,7 +219,7 @@ def test_key_stays_off_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 @pytest.mark.parametrize("seconds", [1.0, 127.0, 128.0, 86400.0])
 def test_host_timeout_range(host: EchoServer, seconds: float) -> None:
-    with closing(transport.connect(host.address, LIMIT_SECONDS)) as ours:
+    with closing(addresses.connect(host.address, LIMIT_SECONDS)) as ours:
         tls.detect_loss(ours, seconds)
         assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == seconds * 1000
         assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
@@ -305,13 +305,13 @@ def test_handshake_limit(host: EchoServer) -> None:
 def test_accept_only_skips_unauthenticated() -> None:
     """A watchdog, a client and an agent serve only the first process that they admit."""
     tls.use(AUTHORITY.issue("a test"))
-    listener = transport.listen(transport.new_address(PREFIX, "one"))
+    listener = addresses.listen(addresses.new_address(PREFIX, "one"))
     port = int(listener.address.rpartition(":")[2])
     with socket.create_connection(("127.0.0.1", port)) as sock:
         admitted: list[socket.socket] = []
-        admitting = threading.Thread(target=lambda: admitted.append(transport.accept_only(listener)))
+        admitting = threading.Thread(target=lambda: admitted.append(addresses.accept_only(listener)))
         admitting.start()
-        with closing(transport.connect(listener.address, LIMIT_SECONDS)) as ours:
+        with closing(addresses.connect(listener.address, LIMIT_SECONDS)) as ours:
             admitting.join()
             ours.sendall(b"it is me")
             assert ready(admitted[0]) and admitted[0].recv(100) == b"it is me"

@@ -12,7 +12,7 @@ import rpyc
 from rpyc.core import brine, consts
 from support.lone_server import served
 
-from base.rpc import transport
+from base.rpc import addresses, interrupts, transport
 from base.rpc.connection import SERVICE_ID, close_reason_frame
 from base.rpc.stream import Channel
 from scripts.dev.driver import LIMIT_SECONDS
@@ -35,8 +35,8 @@ def test_notifications_never_block_the_peer(socket_folder: Path) -> None:
             handled.release()
             return bytes(1000)
 
-    address = transport.new_address(str(socket_folder), "peer")
-    with transport.listen(address) as listener, closing(transport.Remote(address, LIMIT_SECONDS)) as remote:
+    address = addresses.new_address(str(socket_folder), "peer")
+    with addresses.listen(address) as listener, closing(transport.Remote(address, LIMIT_SECONDS)) as remote:
         transport.start_thread(transport.serve, listener.admit(), Peer())
         for _ in range(1000):
             remote.notify(("note",))
@@ -48,15 +48,15 @@ def test_deferred_interrupt_stays_pending() -> None:
     reader, writer = socket.socketpair()
     with reader, writer:
         writer.send(b"signal")
-        transport.set_interrupt_fd(reader.fileno())
+        interrupts.set_interrupt_fd(reader.fileno())
         try:
-            transport.defer_interrupts(LIMIT_SECONDS)
-            transport.check_interrupt()
-            transport.defer_interrupts(0)
+            interrupts.defer_interrupts(LIMIT_SECONDS)
+            interrupts.check_interrupt()
+            interrupts.defer_interrupts(0)
             with pytest.raises(transport.CallInterruptedError):
-                transport.check_interrupt()
+                interrupts.check_interrupt()
         finally:
-            transport.set_interrupt_fd(None)
+            interrupts.set_interrupt_fd(None)
 
 
 UNSENDABLE = {"list": [1], "dict": (1, (b"", {})), "Replica": Replica(1, 2)}

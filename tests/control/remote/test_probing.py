@@ -13,7 +13,7 @@ import pytest
 
 pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.txt")
 
-from base.rpc import tls, transport
+from base.rpc import addresses, tls, transport
 from control.membership import ServerEntry
 from control.probing import probe_servers
 from control.remote.certificates import CertificateAuthority
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="runs on several
 @pytest.fixture
 def host() -> Iterator[RemoteHost]:
     tls.use(CertificateAuthority().issue("a test"))
-    with ThreadPoolExecutor(1) as thread, transport.listen(transport.new_address("tls:127.0.0.1", "agent")) as agent:
+    with ThreadPoolExecutor(1) as thread, addresses.listen(addresses.new_address("tls:127.0.0.1", "agent")) as agent:
         admitted = thread.submit(agent.admit)
         greeting = {"address": agent.address, "largest timestamp": 0, "stores": ""}
         host = RemoteHost(None, greeting, None, {}, LIMIT_SECONDS, LIMIT_SECONDS)

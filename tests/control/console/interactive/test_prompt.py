@@ -23,7 +23,7 @@ from support.terminal import (
     status_rows,
 )
 
-from base.rpc import transport
+from base.rpc import interrupts
 from control.console.interactive import prompt
 from control.console.runners.command_runner import CommandRunner
 from control.settings import Arguments
@@ -175,7 +175,7 @@ def test_internal_error_does_not_end_the_session(capfd: pytest.CaptureFixture[st
     try:
         assert prompt.Prompt(runner)._run_line("status"), "the session continues"
     finally:
-        transport.set_interrupt_fd(None)
+        interrupts.set_interrupt_fd(None)
     assert re.fullmatch(r"(\[master] .*\n)+error: status: internal error: AttributeError: .*\n", capfd.readouterr().err)
     assert runner.failed
 
