@@ -22,16 +22,7 @@ from contextlib import ExitStack, closing
 from typing import Any, Generic, NoReturn, TypeVar
 
 from base.diagnostics import debugging, module_output, tracing
-from base.rpc.addresses import (
-    accept_only,
-    allow_master,
-    check_socket_directory,
-    connect,
-    discard,
-    listen,
-    new_address,
-    peer_pids,
-)
+from base.rpc.addresses import connect, peer_pids
 from base.rpc.connection import ClosedByPeerError, Connection, ProtocolError, ResultSlot, close_reason_frame
 from base.rpc.errors import (
     CallError,
@@ -42,22 +33,15 @@ from base.rpc.errors import (
     describe_error,
 )
 from base.rpc.fair_deadline import Awaited, CallDeadline
-from base.rpc.interrupts import (
-    CallInterruptedError,
-    check_interrupt,
-    clear_interrupt,
-    defer_interrupts,
-    set_interrupt_fd,
-)
+from base.rpc.interrupts import CallInterruptedError
 from base.rpc.listener import Listener
 from base.rpc.service import Service
-from base.rpc.stream import HANGUP, MAX_MESSAGE, StalledError
+from base.rpc.stream import HANGUP, StalledError
 from base.rpc.stubs import Call
 from base.system.deadline import TimeBudget
 
-__all__ = [  # re-exported, so that other layers need only this module
+__all__ = [  # re-exported, so that making and serving calls needs only this module
     "HANGUP",
-    "MAX_MESSAGE",
     "CallError",
     "CallInterruptedError",
     "Listener",
@@ -66,18 +50,7 @@ __all__ = [  # re-exported, so that other layers need only this module
     "Service",
     "UnreachableError",
     "UnresponsiveError",
-    "accept_only",
-    "allow_master",
-    "check_interrupt",
-    "check_socket_directory",
-    "clear_interrupt",
-    "connect",
-    "defer_interrupts",
     "describe_error",
-    "discard",
-    "listen",
-    "new_address",
-    "set_interrupt_fd",
 ]
 
 # -- serving -----------------------------------------------------------------------------------------------
@@ -223,12 +196,11 @@ class Remote:
     A CallError closes it for good, except for UnresponsiveError and RemoteError.
     """
 
-    def __init__(self, address: str | socket.socket, timeout: float, traced: bool = True) -> None:
+    def __init__(self, address: str | socket.socket, timeout: float) -> None:
         """Connect to *address*, or wrap a connected socket. Raises UnreachableError, UnresponsiveError.
 
-        *timeout* applies to each call, in seconds. *traced* says whether calls appear in the trace of a traced run.
+        *timeout* applies to each call, in seconds.
         """
-        self._traced = traced
         self.timeout = timeout
         self.waiting = False
         """Whether a thread is waiting for an answer."""
@@ -258,13 +230,12 @@ class Remote:
         *stamp* is the trace stamp of a call that started earlier and was delayed.
         """
         name, args = call[0], call[1:]
-        traced = self._traced and tracing.on
-        passed = (stamp or tracing.stamp("call", name), *args) if traced else args
+        passed = (stamp or tracing.stamp("call", name), *args) if tracing.on else args
         try:
             reply = self._connection.call(name, passed)
         except EOFError as error:
             raise self._close_with_error(self._drain() or error) from error
-        return Pending(self, reply, name, traced)
+        return Pending(self, reply, name, tracing.on)
 
     def notify(self, call: Call[object]) -> None:
         """Send a call whose answer will be ignored. Raises CallError.
