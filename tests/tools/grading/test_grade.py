@@ -301,7 +301,8 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     manual = "".join((ROOT / "docs" / page).read_text() for page in ("grading.md", "writing-tests.md"))
     commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
-    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nPoints Possible,,10.00\nJo,104,\n")
+    students = "rereads.py,101,\nright.py,102,\nAnn,103,\nJo,104,\n"
+    (tmp_path / "export.csv").write_text(f"Student,ID,Store (7)\nPoints Possible,,10.00\n{students}")
     (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
     launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"
@@ -314,6 +315,9 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     (tmp_path / "handed-in" / "ann.zip").write_bytes(zipped({"master.py": (PEERS / "right.py").read_text()}))
     variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
     for command in commands:
+        if "--gradebook" in command:  # Ann gets a hand mark first.
+            marks = tmp_path / "marks.csv"
+            marks.write_text(re.sub(r"(?m)^ann,[^,]*", "ann,0", marks.read_text()))
         if command.endswith("--init"):  # The examples go on with another suite.
             assert "\nrereads.py," in (tmp_path / "marks.csv").read_text()  # although Ann was graded again
             (tmp_path / "marks.csv").unlink()
@@ -332,6 +336,6 @@ def test_commands_in_manual(tmp_path: Path) -> None:
         for path in tmp_path.glob("homework/tests/[0-9]*"):
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
-    assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,10.00\n")
+    assert (tmp_path / "upload.csv").read_text().endswith("Ann,103,0.00\nJo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()
