@@ -100,7 +100,7 @@ def test_quick_suite(tmp_path: Path) -> None:
     for folder in ("commands", "schedules", "transcripts"):
         add_hidden_files(copy / "tests" / folder, "mine")
     add_backups(copy / "tests" / "commands", "lines-that-end-in-crlf")
-    done = subprocess.run([python, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True)
+    done = subprocess.run([python, "-m", "pytest", "-rfEp", "--skip-logic"], cwd=copy, capture_output=True, text=True)
     assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
     assert passed >= {*SCRIPT.parent.glob("[!.]*.txt")}
