@@ -192,8 +192,10 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
-    if crashed and not differences:
-        notes[1:1] = _progress(case, matched)
+    answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
+    last = max((line for line, answer in answers.items() if answer), default=0)
+    if crashed and last and not differences:
+        notes.insert(1, describe_last_answer(case, last))
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
@@ -204,10 +206,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
-    answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
     faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
     if crashed:
-        last = max((line for line, answer in answers.items() if answer), default=0)
         unanswered = next((line for line, answer in answers.items() if line > last and answer is None), 0)
         faults.append(RunViolation(Kind.CRASH, 0, "", evidence=since_last_answer(case, answers, unanswered)))
     result = result._replace(excerpt=_excerpt(case, faults, answers))
@@ -305,12 +305,6 @@ def _rivals(case: Case, output: ParsedOutput, scored: _Scored, number: int) -> t
         return len(spans) > _MAX_RESCORED or _with_same_mark(case, output, scored, spans) is not None
 
     return tuple(sorted(islice(rivals_of(case, output, scored.matched, number, is_as_good), _MAX_TIES)))
-
-
-def _progress(case: Case, matched: Matched) -> list[str]:
-    """Say how far a program got before it crashed."""
-    answered = [question.line for question, answer in zip(case.questions, matched.answers, strict=True) if answer]
-    return [describe_last_answer(case, answered[-1])] if answered else []
 
 
 def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
