@@ -5,9 +5,10 @@ from __future__ import annotations
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice, zip_longest
+from itertools import islice
 from typing import NamedTuple
 
+from base.formats.omissions import first_difference
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
@@ -424,8 +425,7 @@ def _why_impossible(value: bytes) -> str:
 
 def _invisible_difference(correct: str, got: str) -> str:
     """Name the first difference between two lines that look alike, or return "" if they visibly differ."""
-    pairs = enumerate(zip_longest(correct, got))
-    index = next((index for index, (one, other) in pairs if one != other), len(correct))
+    index = first_difference(correct, got)
     one, other = correct[index : index + 1], got[index : index + 1]
     is_one_letter = correct[index + 1 :] == got[index + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
     if correct == got or not (is_one_letter or _visible(correct) == _visible(got)):
