@@ -53,12 +53,6 @@ class Kind(Enum):
     DURABILITY = "Durability"
     AVAILABILITY = "Availability"
 
-    @property
-    def headline(self) -> str:
-        """The title of a report."""
-        others = Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.UNCLEAR, Kind.MISSING_ERR_DEP
-        return self.value if self in others else f"{self.value} violated"
-
 
 class RunViolation(NamedTuple):
     """Something that no correct implementation does."""
@@ -85,7 +79,8 @@ class RunViolation(NamedTuple):
         """The title of a report."""
         if self.is_conditional:
             return f"{self.kind.value} is violated if an earlier answer is right"
-        return self.kind.headline
+        others = Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.UNCLEAR, Kind.MISSING_ERR_DEP
+        return self.kind.value if self.kind in others else f"{self.kind.value} violated"
 
     @property
     def at_fault(self) -> tuple[int, ...]:

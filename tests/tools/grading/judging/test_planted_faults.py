@@ -62,7 +62,7 @@ def false_claim(case: Case, correct: Answers, fault: Planted) -> str:
     if any(line != fault.line and TIE not in why for line, why in rows.items()):
         return f"another answer is blamed: {rows}"
     is_lost_key = fault.how == "drop" and not case.commands[fault.line].key
-    if not is_lost_key and any("violated" in violation.kind.headline for violation in result.violations):
+    if not is_lost_key and any("violated" in violation.headline for violation in result.violations):
         return f"a guarantee is said to be violated: {rows} {text}"
     if len(result.notes) > 1:
         return f"several faults are claimed: {text}"

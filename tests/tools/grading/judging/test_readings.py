@@ -124,7 +124,7 @@ def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool)
 def test_equally_good_readings_are_a_tie(check: str) -> None:
     result = marked(b"x:a\n", script=START + b"put 5 x a\nget 5 x\nprintStore 0", check=check)
     (sentence,) = [*result.notes, *(why for row in result.differences for why in row.why)]
-    assert sentence.startswith(TIE) and not any("violated" in one.kind.headline for one in result.violations)
+    assert sentence.startswith(TIE) and not any("violated" in one.headline for one in result.violations)
 
 
 def test_stale_answers_are_not_shifted_into_place() -> None:
