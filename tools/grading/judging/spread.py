@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import reduce
 from operator import and_, or_
 
@@ -16,15 +16,13 @@ from base.formats.commands import Command
 from tools.grading.judging.network import ScriptNetwork
 
 
-@dataclass(unsafe_hash=True)
+@dataclass(eq=False)
 class Agreement:
     """Servers that held identical stores after a stabilize."""
 
     line: int
-    number: int
-    """It tells apart the partitions of that stabilize."""
-    servers: set[int] = field(compare=False)
-    incoming: int = field(default=0, compare=False)
+    servers: set[int]
+    incoming: int = 0
     """The writes that may have reached only some of them since."""
 
 
@@ -88,7 +86,7 @@ class Spread:
             for servers in [servers for servers in self._somewhere if servers <= partition]:
                 writes |= self._somewhere.pop(servers)
             self.held_by_all(line, partition, writes)
-            self._agreements.append(Agreement(line, len(self._agreements), partition))
+            self._agreements.append(Agreement(line, partition))
         self._find_paths()
         self._enter_agreements()
 
