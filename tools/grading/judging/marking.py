@@ -5,9 +5,10 @@ from __future__ import annotations
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice, zip_longest
+from itertools import islice
 from typing import NamedTuple
 
+from base.formats.omissions import first_difference
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
@@ -192,8 +193,10 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
-    if crashed and not differences:
-        notes[1:1] = _progress(case, matched)
+    answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
+    last = max((line for line, answer in answers.items() if answer), default=0)
+    if crashed and last and not differences:
+        notes.insert(1, describe_last_answer(case, last))
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
@@ -204,10 +207,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
-    answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
     faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
     if crashed:
-        last = max((line for line, answer in answers.items() if answer), default=0)
         unanswered = next((line for line, answer in answers.items() if line > last and answer is None), 0)
         faults.append(RunViolation(Kind.CRASH, 0, "", evidence=since_last_answer(case, answers, unanswered)))
     result = result._replace(excerpt=_excerpt(case, faults, answers))
@@ -305,12 +306,6 @@ def _rivals(case: Case, output: ParsedOutput, scored: _Scored, number: int) -> t
         return len(spans) > _MAX_RESCORED or _with_same_mark(case, output, scored, spans) is not None
 
     return tuple(sorted(islice(rivals_of(case, output, scored.matched, number, is_as_good), _MAX_TIES)))
-
-
-def _progress(case: Case, matched: Matched) -> list[str]:
-    """Say how far a program got before it crashed."""
-    answered = [question.line for question, answer in zip(case.questions, matched.answers, strict=True) if answer]
-    return [describe_last_answer(case, answered[-1])] if answered else []
 
 
 def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
@@ -430,8 +425,7 @@ def _why_impossible(value: bytes) -> str:
 
 def _invisible_difference(correct: str, got: str) -> str:
     """Name the first difference between two lines that look alike, or return "" if they visibly differ."""
-    pairs = enumerate(zip_longest(correct, got))
-    index = next((index for index, (one, other) in pairs if one != other), len(correct))
+    index = first_difference(correct, got)
     one, other = correct[index : index + 1], got[index : index + 1]
     is_one_letter = correct[index + 1 :] == got[index + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
     if correct == got or not (is_one_letter or _visible(correct) == _visible(got)):
