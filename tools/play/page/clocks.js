@@ -62,8 +62,8 @@ export class ClockFormat {
     return [open, ...entries.flatMap((entry) => [", ", entry]).slice(1), close];
   }
 
-  text(clock, limit = MAX_SPARSE_ENTRIES) {
-    return this.pieces(clock, limit).join("");
+  text(clock) {
+    return this.pieces(clock).join("");
   }
 
   element(clock, earlier = clock) {

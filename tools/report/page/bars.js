@@ -56,13 +56,7 @@ function barsIn(diagram, top, bottom) {
   const bars = [];
   for (const operation of run.operations) {
     const number = operation.event ?? operation.command;
-    if (
-      number === null ||
-      operation.command === null ||
-      !run.isResultRevealed(number) ||
-      !layout.x.has(operation.client)
-    )
-      continue;
+    if (!run.isResultRevealed(number) || !layout.x.has(operation.client)) continue;
     if (layout.key && operation.key !== layout.key) continue;
     const begin = layout.y[operation.command];
     const end = Math.max(begin + MIN_SIZE, layout.y[number]);

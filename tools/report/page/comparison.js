@@ -4,7 +4,7 @@ import { byId, count, element } from "./elements.js";
 import { listenToPrinter } from "./export.js";
 import { keepInUrl } from "./permalink.js";
 import { Script } from "./script.js";
-import { closeMenus, listenToDisplay } from "./toolbar.js";
+import { closeMenu, listenToDisplay } from "./toolbar.js";
 import { showTip } from "./tooltip.js";
 import { listenToKeys, View } from "./view.js";
 import { displayFields, selectionField } from "./view-state.js";
@@ -119,7 +119,7 @@ export function showComparison(runs) {
   document.body.classList.add("two");
   const { views, script, selection, open } = compare(runs);
   listenToDisplay(views);
-  listenToKeys(views[0], closeMenus);
+  listenToKeys(views[0], closeMenu);
   listenToPrinter(views, script, runs.map(titleOf));
   for (const { diagram } of views) diagram.layOut();
   open();

@@ -14,7 +14,7 @@ import { Run, unpack } from "./run.js";
 import { Script } from "./script.js";
 import { Search } from "./search.js";
 import { otherAnswers, showVerdict, summary } from "./summary.js";
-import { closeMenus, listenToDisplay, offerNextDependency } from "./toolbar.js";
+import { closeMenu, listenToDisplay, offerNextDependency } from "./toolbar.js";
 import { showTip } from "./tooltip.js";
 import { listenToKeys, View } from "./view.js";
 import { displayFields, explorationFields, selectionField } from "./view-state.js";
@@ -26,14 +26,7 @@ function showRun(run) {
   const details = new Details(run, byId("details"), (number) => view.select(number));
   const charts = new Charts(run, byId("charts"), (time) => view.selectMark(diagram.layout.nearest(time)), showTip);
   const script = new Script(run, byId("lines"), (line) => view.select(run.eventOf(line)), otherAnswers(run));
-  const field = { field: byId("search"), status: byId("finds"), back: byId("find-back"), forth: byId("find-forth") };
-  const search = new Search(
-    run,
-    field,
-    diagram.layout,
-    (number) => view.select(number),
-    () => diagram.selected,
-  );
+  const search = new Search(run, view);
   const quiz = new Quiz(run, view, script, details);
   diagram.onhover = showTip;
   view.onselect = (number) => {
@@ -58,7 +51,7 @@ function showRun(run) {
   byId("charts-box").addEventListener("toggle", () => charts.draw());
   listenToDisplay([view]);
   listenToKeys(view, () => {
-    if (closeMenus()) return;
+    if (closeMenu()) return;
     if (quiz.isRunning) quiz.leave();
     else view.deselect();
   });
@@ -89,7 +82,7 @@ async function main() {
   );
   for (const text of texts) text.remove();
   document.addEventListener("click", ({ target }) => {
-    if (!target.closest("nav details")) closeMenus();
+    if (!target.closest("#menu")) closeMenu();
   });
   showLegend(runs.length === 1 ? byId("details") : byId("lines"));
   if (matchMedia("(min-width: 1600px)").matches && runs.length === 1) byId("legend").open = true;

@@ -1,5 +1,7 @@
 // Searches the drawn events for a key, a value, a process, a script line, ERR_DEP or ERR_KEY.
 
+import { byId } from "./elements.js";
+
 const DEBOUNCE = 150; // milliseconds to wait after a keystroke before searching a large run
 
 /** Returns the drawn events that match a query. */
@@ -23,8 +25,9 @@ function findEvents(run, layout, text) {
 }
 
 export class Search {
-  constructor(run, { field, status, back, forth }, layout, select, selected) {
-    Object.assign(this, { run, field, status, layout, select, selected });
+  constructor(run, view) {
+    const [field, status, back, forth] = ["search", "finds", "find-back", "find-forth"].map(byId);
+    Object.assign(this, { run, view, field, status, layout: view.diagram.layout });
     field.addEventListener("input", () => this.searchSoon());
     field.addEventListener("keydown", (press) => {
       if (press.key !== "Enter") return;
@@ -52,7 +55,7 @@ export class Search {
   }
 
   showCount() {
-    const position = this.results.indexOf(this.selected());
+    const position = this.results.indexOf(this.view.diagram.selected);
     const total = this.results.length.toLocaleString("en");
     const at = position < 0 ? "" : `${position + 1} of `;
     this.status.textContent = this.results.length ? `${at}${total}` : this.field.value.trim() ? "no matches" : "";
@@ -61,9 +64,9 @@ export class Search {
   /** Selects the next or previous match. */
   go(by) {
     if (!this.results.length) return;
-    const from = this.selected() ?? -1;
+    const from = this.view.diagram.selected ?? -1;
     const next = by > 0 ? d3.bisectRight(this.results, from) : d3.bisectLeft(this.results, from) - 1;
-    this.select(this.results[(next + this.results.length) % this.results.length]);
+    this.view.select(this.results[(next + this.results.length) % this.results.length]);
     this.showCount();
   }
 }

@@ -53,11 +53,11 @@ export function listenToDisplay(views) {
   }
 }
 
-export function closeMenus() {
-  const open = [...document.querySelectorAll("nav details[open]")];
-  for (const menu of open) {
-    if (menu.contains(document.activeElement)) moveFocus(menu.firstElementChild);
-    menu.open = false;
-  }
-  return open.length > 0;
+/** Closes the menu, and returns whether it was open. */
+export function closeMenu() {
+  const menu = byId("menu");
+  if (!menu.open) return false;
+  if (menu.contains(document.activeElement)) moveFocus(menu.firstElementChild);
+  menu.open = false;
+  return true;
 }

@@ -178,11 +178,6 @@ export class View {
     if (line) this.select(run.eventOf(line));
   }
 
-  /** Selects the first or last drawn event. */
-  stepToEnd(last) {
-    this.selectMark(this.diagram.layout.marks.at(last ? -1 : 0));
-  }
-
   // -- playing --------------------------------------------------------------------------------------------
 
   toggle() {
@@ -227,7 +222,7 @@ export function listenToKeys(view, onescape) {
     if (key === " " && target.closest("button, summary, input") && isFocusChosen()) return;
     if (key in STEPS) view.step(STEPS[key]);
     else if (key === "n" || key === "p") view.stepLine(key === "n" ? 1 : -1);
-    else if (key === "Home" || key === "End") view.stepToEnd(key === "End");
+    else if (key === "Home" || key === "End") view.selectMark(view.diagram.layout.marks.at(key === "End" ? -1 : 0));
     else if (key === " ") view.toggle();
     else if (key === "/") search();
     else return;
