@@ -80,7 +80,7 @@ function labelOf(diagram, cell) {
 }
 
 function describeCell(diagram, { lane, counts, lines }) {
-  const [first, last] = d3.extent(lines);
+  const [first, last] = [lines[0], lines.at(-1)];
   const parts = PARTS.filter(([markStyle]) => counts[markStyle]).map(([markStyle, one, many]) =>
     count(counts[markStyle], one, many),
   );
@@ -115,12 +115,8 @@ function cellsOf(diagram, from, to) {
     }
     cell.counts[markStyle] = (cell.counts[markStyle] ?? 0) + 1;
     cell.total++;
-    if (event.where) cell.lines.push(number);
+    if (event.where) cell.lines.push(event.where);
     if (markStyle === "command" && !DATA_COMMANDS.includes(event.command_name)) cell.notable.push(event.text);
-  }
-  for (const cell of cells.values()) {
-    const ends = cell.lines.length ? [cell.lines[0], cell.lines.at(-1)] : [];
-    cell.lines = ends.map((end) => run.events[end].where);
   }
   return [...cells.values()];
 }
