@@ -136,15 +136,9 @@ export class Diagram {
     this.scroller.scrollTop = 0;
   }
 
-  /** Switches between the "order" and "time" axes. */
-  showAxis(axis) {
-    Object.assign(this.layout, { axis, zoom: 1, fitting: false });
-    this.layOut();
-    if (this.selected !== null) this.goTo(this.selected);
-  }
-
-  showView(view) {
-    this.layout.view = view;
+  /** Changes some *settings* of the layout, such as its axis or view, and keeps the selected event in sight. */
+  display(settings) {
+    Object.assign(this.layout, settings);
     this.layOut();
     if (this.selected !== null) this.goTo(this.selected);
   }

@@ -25,6 +25,17 @@ const MAX_HEIGHT = 8e6; // pixels; browsers cannot handle much taller elements
 
 const ALWAYS = ["killed", "started", "linked", "unlinked", "stable", "error", "warning"];
 
+/** The filter in KINDS that hides each kind of event. */
+const FILTERS = new Map([
+  ["operated", "operations"],
+  ["executed", "operations"],
+  ["undone", "operations"],
+  ["discarded", "operations"],
+  ["learnt", "exchanges"],
+  ["linked", "links"],
+  ["unlinked", "links"],
+]);
+
 export class Layout {
   constructor(run) {
     this.run = run;
@@ -45,27 +56,8 @@ export class Layout {
       const keys = this.run.keysOf(event);
       if (keys.length ? !keys.includes(this.key) : ["put", "get"].includes(event.command_name)) return false;
     }
-    switch (event.kind) {
-      case "operated":
-      case "executed":
-      case "undone":
-      case "discarded":
-        return this.shown.operations;
-      case "learnt":
-        return this.shown.exchanges;
-      case "linked":
-      case "unlinked":
-        return this.shown.links;
-      case "command":
-      case "started":
-      case "killed":
-      case "stable":
-      case "error":
-      case "warning":
-        return true;
-      default:
-        return false;
-    }
+    const filter = FILTERS.get(event.kind);
+    return filter ? this.shown[filter] : event.kind === "command" || ALWAYS.includes(event.kind);
   }
 
   isMessageShown(message) {

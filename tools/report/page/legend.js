@@ -1,6 +1,6 @@
 // The legend of the diagram.
 
-import { shapeOf } from "./diagram.js";
+import { COLOURS, shapeOf } from "./diagram.js";
 import { byId, element } from "./elements.js";
 
 const MARKS = [
@@ -29,11 +29,6 @@ const LINES = [
   ["stable", "the end of a stabilize"],
 ];
 
-const BOXES = [
-  ["partition", "servers in the same partition share a colour"],
-  ["sum", "many events, with the width showing how many; click to zoom in"],
-];
-
 /** Shows the legend below a *panel* at the side, where it takes nothing from the diagram. A phone has it at the end. */
 export function showLegend(panel) {
   const box = byId("legend");
@@ -57,6 +52,12 @@ function legend() {
     make(svg);
     return element("li", {}, svg.node(), element("span", {}, text));
   };
+  const box = (svg, name, width) =>
+    svg.append("rect").attr("class", name).attr("x", -12).attr("width", width).attr("y", -6).attr("height", 12);
+  const band = (svg) => {
+    box(svg, "partition", 24).attr("fill", COLOURS[0]);
+    box(svg, "edge", 5).attr("fill", COLOURS[0]);
+  };
   const items = [
     ...MARKS.map(([markStyle, text]) =>
       drawn((svg) => svg.append("path").attr("class", `mark ${markStyle}`).attr("d", shapeOf(markStyle)), text),
@@ -65,28 +66,8 @@ function legend() {
     ...LINES.map(([markStyle, text]) =>
       drawn((svg) => svg.append("path").attr("class", markStyle).attr("d", "M-13,0H13"), text),
     ),
-    ...BOXES.map(([markStyle, text]) =>
-      drawn((svg) => {
-        const fill = markStyle === "partition" ? d3.schemeTableau10[0] : null;
-        svg
-          .append("rect")
-          .attr("class", markStyle === "sum" ? "sum put" : markStyle)
-          .attr("fill", fill)
-          .attr("x", -12)
-          .attr("width", 24)
-          .attr("y", -6)
-          .attr("height", 12);
-        if (fill)
-          svg
-            .append("rect")
-            .attr("class", "edge")
-            .attr("fill", fill)
-            .attr("x", -12)
-            .attr("width", 5)
-            .attr("y", -6)
-            .attr("height", 12);
-      }, text),
-    ),
+    drawn(band, "servers in the same partition share a colour"),
+    drawn((svg) => box(svg, "sum put", 24), "many events, with the width showing how many; click to zoom in"),
   ];
   return element("ul", {}, items);
 }

@@ -26,10 +26,10 @@ export function offerNextDependency(run, view) {
 /** Connects the buttons for the view, the axis and the zoom. */
 export function listenToDisplay(views) {
   choices(byId("views"), "diagram", "view", (which) => {
-    for (const { diagram } of views) diagram.showView(which);
+    for (const { diagram } of views) diagram.display({ view: which });
   });
   choices(byId("axis"), "order", "axis", (axis) => {
-    for (const { diagram } of views) diagram.showAxis(axis);
+    for (const { diagram } of views) diagram.display({ axis, zoom: 1, fitting: false });
   });
   const act = (button, zoom) => {
     byId(button).onclick = () => {

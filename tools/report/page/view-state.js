@@ -47,11 +47,7 @@ function zoomField({ diagram }) {
   const { layout } = diagram;
   return {
     get: () => (layout.fitting ? "fit" : String(Number(layout.zoom.toPrecision(4)))),
-    set: (value) => {
-      Object.assign(layout, { fitting: value === "fit", zoom: Number(value) > 0 ? Number(value) : 1 });
-      diagram.layOut();
-      if (diagram.selected !== null) diagram.goTo(diagram.selected);
-    },
+    set: (value) => diagram.display({ fitting: value === "fit", zoom: Number(value) > 0 ? Number(value) : 1 }),
   };
 }
 
