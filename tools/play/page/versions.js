@@ -23,13 +23,13 @@ function answer({ state, timeline, format }, [digits, key]) {
       const role = versions.length === 1 ? "" : index ? ", sibling" : ", wins";
       return { label: swatch(write), clock: write.clock, remark: `line ${version}${role}` };
     });
-    return [element("p", {}, element("em", {}, shorten(name, 30))), format.table(rows, "timestamp")];
+    return [paragraph(element("em", {}, shorten(name, 30))), format.table(rows, "timestamp")];
   };
   const found = contents(state, id).filter(([name]) => key === undefined || name === key);
   return [
-    element("p", {}, `${kind} ${id} has the clock `, format.element(state.clock(id)), "."),
+    paragraph(`${kind} ${id} has the clock `, format.element(state.clock(id)), "."),
     ...abridged(found, MAX_KEYS, { show: table, mark: paragraph }),
-    !found.length && element("p", {}, `It has no value${key === undefined ? "" : ` for ${shorten(key)}`}.`),
+    !found.length && paragraph(`It has no value${key === undefined ? "" : ` for ${shorten(key)}`}.`),
   ];
 }
 

@@ -55,11 +55,9 @@ export function clockSection(run, write, link, limit = INITIAL_ROWS) {
     { class: "clocks vectors" },
     element("h2", {}, `Vector clock of ${shorten(write.value, 40)}`),
     clockTable(run, "write", rows, "vector clocks of writes"),
-    rivals.length > limit
-      ? element("p", {}, element("button", { onclick: showAll }, `show all ${rivals.length}`))
-      : null,
-    element("p", {}, note),
-    run.steps.length ? null : element("p", {}, OLD_TRACE),
+    rivals.length > limit ? paragraph(element("button", { onclick: showAll }, `show all ${rivals.length}`)) : null,
+    paragraph(note),
+    run.steps.length ? null : paragraph(OLD_TRACE),
   );
   return section;
 }
@@ -78,7 +76,7 @@ export function stepSection(run, { process, kind, before, received, after }) {
     { class: "step vectors" },
     element("h2", {}, `Vector clock of ${run.processes[process]}`),
     clockTable(run, "clock", rows, `vector clock of ${run.processes[process]}`),
-    element("p", {}, STEPS[kind]),
+    paragraph(STEPS[kind]),
   );
 }
 

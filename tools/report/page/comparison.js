@@ -1,6 +1,6 @@
 // The page for two runs side by side.
 
-import { byId, count, element } from "./elements.js";
+import { byId, count, element, listItem } from "./elements.js";
 import { listenToPrinter } from "./export.js";
 import { keepInUrl } from "./permalink.js";
 import { Script } from "./script.js";
@@ -100,15 +100,9 @@ function showDifferences(container, { first, stores, unaligned }, lines, go) {
   const items = [stores, first, unaligned]
     .filter(Boolean)
     .map(([position, sentence]) =>
-      element(
-        "li",
-        {},
-        element("button", { class: "link", onclick: () => go(lines[position]) }, "show"),
-        ` ${sentence}`,
-      ),
+      listItem(element("button", { class: "link", onclick: () => go(lines[position]) }, "show"), ` ${sentence}`),
     );
-  if (!items.length)
-    items.push(element("li", {}, "Both runs had the same output, and the same stores after every line."));
+  if (!items.length) items.push(listItem("Both runs had the same output, and the same stores after every line."));
   container.replaceChildren(
     element("p", { class: "verdict" }, element("strong", {}, first || stores ? "First difference" : "No difference")),
     element("ul", {}, items),

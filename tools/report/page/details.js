@@ -1,7 +1,7 @@
 // The side panel, which explains the selected event.
 
 import { allClocks, clockSection, stepSection } from "./clocks.js";
-import { count, duration, element, joined, listItem, shorten } from "./elements.js";
+import { count, duration, element, joined, listItem, paragraph, shorten } from "./elements.js";
 import { abridged } from "./omissions.js";
 import { saveViewState } from "./permalink.js";
 import { siblingSections } from "./siblings.js";
@@ -46,21 +46,12 @@ export class Details {
       "Select a script line, a mark in the diagram or a value in the stores, and the other panels follow. The arrow keys step through events, n and p step through lines, and the space bar plays the run.",
       "Select a put to see every server that it reached, or an ERR_DEP to see what the client required and what the server had.",
     ];
-    const first = missed.length
-      ? element(
-          "p",
-          {},
-          `${count(missed.length, "get")} ended in ERR_DEP; `,
-          this.link(missed[0], "the first one"),
-          ".",
-        )
-      : null;
-    this.container.replaceChildren(
-      ...this.pinned,
-      ...[element("h2", {}, "What this shows"), ...paragraphs.map((text) => element("p", {}, text)), first].filter(
-        Boolean,
-      ),
-    );
+    const parts = [element("h2", {}, "What this shows"), ...paragraphs.map((text) => paragraph(text))];
+    if (missed.length) {
+      const first = this.link(missed[0], "the first one");
+      parts.push(paragraph(`${count(missed.length, "get")} ended in ERR_DEP; `, first, "."));
+    }
+    this.container.replaceChildren(...this.pinned, ...parts);
   }
 
   /** Shows everything that is known about an event. */
@@ -77,7 +68,7 @@ export class Details {
     if (operation) {
       if (operation.why.length) {
         const missed = operation.outcome === "ERR_DEP";
-        const reasons = operation.why.map((sentence) => element("p", {}, this.linked(sentence, operation)));
+        const reasons = operation.why.map((sentence) => paragraph(this.linked(sentence, operation)));
         parts.push(element("h2", {}, "Why"), element("div", { class: missed ? "why dependency" : "why" }, reasons));
       }
       parts.push(this.related(operation, number));
@@ -111,7 +102,7 @@ export class Details {
     const seen = operation.seen_by === null ? null : run.operations[operation.seen_by].event;
     if (seen !== null) related.push([seen, "what the session had seen"]);
     const links = related.filter(([event]) => event !== here).map(([event, text]) => this.link(event, text));
-    return element("p", {}, joined(links, " · "));
+    return paragraph(joined(links, " · "));
   }
 
   writeLink({ key, value, arrivals }, text = `${key} = ${value}`) {
@@ -130,9 +121,7 @@ export class Details {
       return won ? "" : " (already had a later write)";
     };
     const route = firsts.map(({ server, event, source, won }) =>
-      element(
-        "li",
-        {},
+      listItem(
         this.link(event, run.processes[server]),
         source === null ? ", from the client" : `, from ${run.processes[source]}`,
         effect(server, event, won),
@@ -142,7 +131,7 @@ export class Details {
       element("h2", {}, `Replication of ${shorten(key, 40)} = ${shorten(value, 60)}`),
       arrivals.length
         ? element("ol", { class: "route" }, route)
-        : element("p", {}, "It was recovered from the data of an earlier run."),
+        : paragraph("It was recovered from the data of an earlier run."),
       ...(reads.length ? [list([["read by", this.readers(reads)]])] : []),
       clockSection(run, run.writes[number], (write, text) => this.writeLink(write, text)),
     ];
@@ -185,7 +174,7 @@ export class Details {
     }
     const tracing = [
       element("h2", {}, "Tracing clock"),
-      element("p", {}, "Counts the events of each process that precede this one. The store does not use it."),
+      paragraph("Counts the events of each process that precede this one. The store does not use it."),
       element("p", { class: "tracing" }, formatTracingClock(run, number)),
     ];
     const show = (message) => {

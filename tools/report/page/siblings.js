@@ -44,6 +44,6 @@ function section(run, { server, key, siblings, replaced, sentence }, link) {
     { class: "siblings" },
     element("h2", {}, `Siblings of ${shorten(key, 40)} at ${run.processes[server]}`),
     element("ul", {}, abridged(items, MAX_WRITES, { show: item, mark: listItem })),
-    element("p", {}, sentence),
+    paragraph(sentence),
   );
 }

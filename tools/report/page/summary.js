@@ -1,6 +1,6 @@
 // The header: the size of the run, the checker's verdict, and the script's other possible outputs.
 
-import { count, duration, element, listItem } from "./elements.js";
+import { count, duration, element, listItem, paragraph } from "./elements.js";
 import { abridged } from "./omissions.js";
 
 const MAX_LINES = 8; // of a verdict or of outcomes
@@ -55,7 +55,7 @@ export function showVerdict(run, container, select) {
   if (outcomes) {
     const heading = outcomes.heading.replace(/^It /, "The script ");
     const folded = element("details", {}, element("summary", {}, heading), list(outcomes.lines));
-    parts.push(outcomes.lines.length ? folded : element("p", {}, heading));
+    parts.push(outcomes.lines.length ? folded : paragraph(heading));
   }
   container.replaceChildren(...parts);
 }
@@ -65,10 +65,8 @@ function verdictDetail({ verdict, why, operations }) {
 }
 
 function item({ event, line, text }, select) {
-  if (event === null) return element("li", {}, text);
-  return element(
-    "li",
-    {},
+  if (event === null) return listItem(text);
+  return listItem(
     element("button", { class: "link", onclick: () => select(event) }, line ? `line ${line}` : "show"),
     `: ${text}`,
   );
