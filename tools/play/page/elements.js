@@ -6,6 +6,7 @@ import { viewState } from "./view-state.js";
 export const byId = (id) => document.getElementById(id);
 
 export const phone = matchMedia("(max-width: 900px)"); // as for phone.css
+export const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const present = (children) => children.flat(2).filter(Boolean);
 

@@ -55,7 +55,7 @@ function meeting(view, { held, incoming, isKept }) {
       ` (line ${loser.version}), and beats it.`,
     );
   }
-  const isConflict = view.timeline.relation(loser.version, winner.version) === "concurrent";
+  const isConflict = view.timeline.areConcurrent(held, incoming);
   const beats = [name(winner), " beats ", name(loser)]; // not "wins": a third write may beat both
   const fate = isKept ? " is kept as a sibling." : " is replaced by another write.";
   const kept = [...beats, " by its later timestamp, and ", name(loser), fate];
@@ -250,8 +250,7 @@ function collectNotes(frames, showsClocks) {
 
 /** Returns the notes that a lesson's step is about. Of several that make the same point, that is the latest. */
 function topicalNotes({ timeline, step }, notes) {
-  const isConflict = ({ held, incoming }) =>
-    timeline.relation(Math.min(held, incoming), Math.max(held, incoming)) === "concurrent";
+  const isConflict = ({ held, incoming }) => timeline.areConcurrent(held, incoming);
   const points = [
     ({ kind }) => kind === "refusal",
     ({ kind }) => kind === "kill" || kind === "recovery",

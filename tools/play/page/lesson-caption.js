@@ -64,15 +64,11 @@ export function lessonCaption(view, place, actions) {
   const isReadingAnswer = isAnswered && place.read.dismissed < index; // a repeated one shows its first paragraph
   const answerPage = isReadingAnswer ? Math.min(place.read.answerPages[index] ?? 0, answers.length - 1) : 0;
   if (answerPage > 0) {
-    Object.assign(content, {
-      sentence: answers[answerPage],
-      back: turnTo(place.read.answerPages, answerPage - 1),
-    });
+    content.sentence = answers[answerPage];
+    content.back = turnTo(place.read.answerPages, answerPage - 1);
   } else if (isAnswered) {
-    Object.assign(content, {
-      context: paragraphs[page],
-      sentence: answers[0],
-    });
+    content.context = paragraphs[page];
+    content.sentence = answers[0];
   }
 
   if (playback.showsPast) return { ...content, label: "Resume", forward: () => playback.resume() };

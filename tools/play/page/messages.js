@@ -6,15 +6,13 @@
 import { abridged } from "../../report/page/omissions.js";
 import { radiusOf } from "./cluster-layout.js";
 import { swatch } from "./colours.js";
-import { byId, element, listItem, shorten, svgElement, update } from "./elements.js";
+import { byId, element, listItem, reducedMotion, shorten, svgElement, update } from "./elements.js";
 import { alongCurve, distance } from "./geometry.js";
 import { drawNodeClock } from "./node-clock.js";
 
 const HALF_HEIGHT = 13;
 const ARROW_LENGTH = 18;
 const MAX_WRITES = 8;
-
-const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const DESCRIPTIONS = {
   put: "A put: store this value.",

@@ -9,7 +9,7 @@ import {
   SERVER_RADIUS,
 } from "./cluster-layout.js";
 import { DISK, drawDisk } from "./disk.js";
-import { byId, phone, svgElement, update } from "./elements.js";
+import { byId, phone, reducedMotion, svgElement, update } from "./elements.js";
 import { ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
 import { clientLook, linesOfLabel, serverLook } from "./labels.js";
@@ -23,8 +23,6 @@ const MIN_LABELLED_SCALE = 0.42;
 const MAX_DRAWN_SIBLINGS = 3;
 const TIMER_RADIUS = SERVER_RADIUS + 5;
 const BEND = 0.15; // of a curved link, relative to its length
-
-const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
@@ -120,14 +118,8 @@ export class Picture {
 
   renderNode({ id, isClient, isCrowded, isAbove, side }) {
     const { state, earlier, format, showsNodeClocks, showsTimers, selected, timeline, command } = this.view;
-    const {
-      kind,
-      write,
-      losers = [],
-      labels = [],
-      answer,
-      description,
-    } = (isClient ? clientLook : serverLook)(this.view, id, this.labelSizes.maxLength);
+    const look = (isClient ? clientLook : serverLook)(this.view, id, this.labelSizes.maxLength);
+    const { kind, write, losers = [], labels = [], answer, description } = look;
     const isRunning = (isClient ? state.clients : state.servers).get(id);
     const clock = showsNodeClocks && isRunning && state.clock(id);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
@@ -237,13 +229,11 @@ export class Picture {
       const [middle, control] = [bend, 2 * bend].map((aside) => alongCurve(from, to, aside, 0.5));
       const d = bend ? `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}` : pathThrough([from, to]);
       if (d !== line.d) for (const path of line.paths) path.setAttribute("d", d);
-      Object.assign(line, {
-        d,
-        halves: [
-          [from, middle],
-          [middle, to],
-        ],
-      });
+      line.d = d;
+      line.halves = [
+        [from, middle],
+        [middle, to],
+      ];
       line.label?.classList.toggle("upright", Math.abs(to.y - from.y) > Math.abs(to.x - from.x));
       if (line.label) this.moveTo(line.label, line.kind === "link" ? middle : between(from, to, 0.46));
     }

@@ -95,6 +95,10 @@ export class Timeline {
     return this.relations.get(newer)?.[older] ?? (isSameClock(merge(one, other), other) ? "before" : "concurrent");
   }
 
+  areConcurrent(one, other) {
+    return this.relation(Math.min(one, other), Math.max(one, other)) === "concurrent";
+  }
+
   /** Returns the {state, meetings} after a server has received some versions. A meeting is the {held, incoming} versions
    *  of a key, and whether the older one `isKept` in the end. The cluster reports only where a command ends, so this
    *  derives the hops on the way. */
@@ -176,7 +180,7 @@ export class Timeline {
     const [prompts, requests, replies, notes] = [[], [], [], []];
     let state = before;
     for (const message of messages) {
-      const { from, to, lost, vector, writes, clock, merged, elapsed, time, due } = message;
+      const { from, to, lost, vector, writes, clock, merged, time, due } = message;
       if (lost) {
         requests.push(lostMessage({ from, to }));
         continue;
@@ -194,20 +198,7 @@ export class Timeline {
       if (starter === from) prompts.push({ from, to, kind: "prompt", label: "pull", isClockOnly });
       requests.push({ from: to, to: from, kind: "pull", label: "pull", vector, isClockOnly });
       replies.push({ from, to, kind: "updates", label, writes, clock, isClockOnly });
-      const clocks = { own: state.clock(to), clock, merged };
-      notes.push({
-        kind: "exchange",
-        from,
-        to,
-        vector,
-        writes,
-        meetings,
-        bypassed,
-        starter,
-        elapsed,
-        isClockOnly,
-        ...clocks,
-      });
+      notes.push({ ...message, kind: "exchange", meetings, bypassed, starter, isClockOnly, own: state.clock(to) });
       state = after.withClocks({ [to]: merged }).withTimers({ timers: due && { [to]: due }, time });
     }
     const startOf = (message) => before.timers.get(starterOf(message, before)) ?? pullTime(message, before);

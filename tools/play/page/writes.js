@@ -22,15 +22,12 @@ function summarize(writes) {
       );
 }
 
-const areConcurrent = (timeline, { version: one }, { version: other }) =>
-  timeline.relation(Math.min(one, other), Math.max(one, other)) === "concurrent";
-
 /** Says what has become of the other writes to a key, once every running server shows the latest. `held` has the versions
  *  that those servers hold. Only the clocks say what is replaced, since a concurrent write may be on a dead server. */
 function verdict(timeline, all, held) {
   const winner = all.at(-1);
   const name = element("em", {}, shorten(winner.value));
-  const rivals = all.filter((write) => areConcurrent(timeline, write, winner));
+  const rivals = all.filter(({ version }) => timeline.areConcurrent(version, winner.version));
   if (!rivals.length) return paragraph(name, " has replaced all the others.");
   const isReplaced = ({ version }) => rivals.some((other) => timeline.relation(version, other.version) === "before");
   const kept = rivals.filter(({ version }) => held.has(version));
@@ -66,7 +63,7 @@ export function renderWrites(view) {
   if (!showsClocks) return show(listed.map(timestamped));
   const plain = listed.map((write) => ({ label: swatch(write), clock: write.clock, remark: `line ${write.version}` }));
   if (!showsVerdicts) return show(format.table(plain, "timestamp"));
-  const rivals = (write) => all.filter((other) => other !== write && areConcurrent(timeline, write, other));
+  const rivals = (write) => all.filter((other) => timeline.areConcurrent(write.version, other.version));
   const rows = plain.map((row, index) => ({ ...row, remark: summarize(rivals(listed[index])) }));
   const { version } = all.at(-1);
   const agrees = (id) => state.held(id, key) === version && state.siblings(id, key).length === held.size;
