@@ -398,11 +398,6 @@ class RunTimeline:
         """Return every write that is concurrent with *write*, oldest first, whether or not they ever met."""
         return sorted(filter(write.is_concurrent_with, self.writes), key=lambda other: other.rank)
 
-    def add_loss(self, event: int, caller: int, called: int, name: str, answer: bool) -> None:
-        """Add a message that was lost."""
-        sender, receiver = (called, caller) if answer else (caller, called)
-        self.losses.append(LostMessage(event, sender, receiver, name, answer))
-
 
 # -- data derived from a complete timeline ---------------------------------------------------------------
 
