@@ -26,10 +26,10 @@ export function offerNextDependency(run, view) {
 /** Connects the buttons for the view, the axis and the zoom. */
 export function listenToDisplay(views) {
   choices(byId("views"), "diagram", "view", (which) => {
-    for (const { diagram } of views) diagram.showView(which);
+    for (const { diagram } of views) diagram.display({ view: which });
   });
   choices(byId("axis"), "order", "axis", (axis) => {
-    for (const { diagram } of views) diagram.showAxis(axis);
+    for (const { diagram } of views) diagram.display({ axis, zoom: 1, fitting: false });
   });
   const act = (button, zoom) => {
     byId(button).onclick = () => {
@@ -53,11 +53,11 @@ export function listenToDisplay(views) {
   }
 }
 
-export function closeMenus() {
-  const open = [...document.querySelectorAll("nav details[open]")];
-  for (const menu of open) {
-    if (menu.contains(document.activeElement)) moveFocus(menu.firstElementChild);
-    menu.open = false;
-  }
-  return open.length > 0;
+/** Closes the menu, and returns whether it was open. */
+export function closeMenu() {
+  const menu = byId("menu");
+  if (!menu.open) return false;
+  if (menu.contains(document.activeElement)) moveFocus(menu.firstElementChild);
+  menu.open = false;
+  return true;
 }
