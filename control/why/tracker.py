@@ -52,9 +52,7 @@ class SessionTracker:
         self._record = ReplicationRecord()
         self._just_died: list[int] = []  # since the last successful command
         self._killed_with: dict[int, Context] = {}  # by server
-        self._unknown: tuple[str, str] | None = (
-            None  # the name and location of the first command that someone has added
-        )
+        self._unknown: tuple[str, str] | None = None  # the name and location of the first added command
 
     def begin(self, command: Command, where: str) -> None:
         """Record that a command is about to run. The commands of a batch need not be announced."""
