@@ -87,13 +87,13 @@ def test_take_never_blocks() -> None:
     assert lines.take(lambda line: True) == (1, [])
     os.write(writer, b"get 5 k\nget 5")
     for _ in range(2):
-        lines.wait()
+        lines.reader.wait()
     assert lines.take(lambda line: True) == (1, [b"get 5 k"])
     assert lines.take(lambda line: True) == (2, [])
     os.close(writer)
-    lines.wait()
+    lines.reader.wait()
     assert lines.take(lambda line: True) == (2, [b"get 5"])
-    lines.wait()
+    lines.reader.wait()
     assert lines.next() is None
     os.close(reader)
 
