@@ -22,7 +22,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from base.system.display import printable
+from base.system.display import counted, printable
 from base.system.output_file import write_file
 from base.system.text import read_file
 from control.output_paths import OutputError, check_outputs
@@ -77,7 +77,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     except OSError as error:
         parser.exit(2, f"error: {error.filename or output}: {error.strerror}\n")
     points = total_points(cases)
-    print(f"{output}: {len(cases)} test{'s' * (len(cases) != 1)}, {points:g} point{'s' * (points != 1)}")
+    print(f"{output}: {counted(len(cases), 'test')}, {points:g} point{'s' * (points != 1)}")
     if suite.exceptions:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")

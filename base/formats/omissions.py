@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from base.system.display import printable, shown
+from base.system.display import counted, printable, shown
 
 CONTEXT_BYTES = 20
 """How many bytes `excerpts` shows on each side of a difference."""
@@ -50,7 +50,7 @@ def excerpts(one: bytes, other: bytes) -> tuple[str, str]:
 def _excerpt(data: bytes, middle: int) -> str:
     start, end = (_character_start(data, middle + offset) for offset in (-CONTEXT_BYTES, CONTEXT_BYTES))
     if end - start == len(data):
-        return f"{shown(data)} ({len(data)} byte{'s' * (len(data) != 1)})"
+        return f"{shown(data)} ({counted(len(data), 'byte')})"
     text = f"{'…' * (start > 0)}{shown(data[start:end])}{'…' * (end < len(data))}"
     return f"{text} (bytes {start + 1:,}–{end:,} of {len(data):,})"
 

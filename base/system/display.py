@@ -27,6 +27,11 @@ def escape_surrogates(text: str) -> str:
     return text.encode("utf-8", "backslashreplace").decode()
 
 
+def blank_unprintable(text: str) -> str:
+    """Replace the characters that could act on a terminal or break a line with spaces."""
+    return "".join(c if c.isprintable() else " " for c in text)
+
+
 def printable(text: str | bytes, limit: int = 60, ellipsis: str = "...") -> str:
     """Escape and shorten arbitrary input for a one-line message.
 
@@ -55,6 +60,11 @@ def listed(names: Iterable[str]) -> str:
     """Join names as in "a, b and c"."""
     names = list(names)
     return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
+
+
+def counted(count: int, noun: str) -> str:
+    """Put a count before a noun with a regular plural, as in "1 write" or "2 writes"."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def capital(text: str) -> str:

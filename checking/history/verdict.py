@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
-from base.system.display import printable
+from base.system.display import counted, printable
 from base.system.text import NotTextError, lines_of
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, Violations, show
 from checking.history.membership import InvalidHistoryError
@@ -83,7 +83,7 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
             raise UnknownVerdictError(_NO_HEADER)
         checker.finish()
         if checker.undecided and not undecided:
-            undecided = f"too many gossip schedules to search for {_counted(checker.undecided, 'key')}"
+            undecided = f"too many gossip schedules to search for {counted(checker.undecided, 'key')}"
         if checker.has_failures and not checker.has_answers and not undecided:
             undecided = "commands failed, and no put or get succeeded, so no guarantee was tested"
     except (UnknownVerdictError, NotTextError) as error:
@@ -171,7 +171,7 @@ def _explain(error: ImpossibleHistoryError, excerpt: Excerpt) -> str:
     reasons = [cite(line, server) for line, server in error.because[:MAX_REASONS]]
     reasons += [cite(line, None) for line in error.cuts[:MAX_REASONS]]
     if omitted := len(error.because) + len(error.cuts) - len(reasons):
-        reasons.append(f"and {_counted(omitted, 'more line')}")
+        reasons.append(f"and {counted(omitted, 'more line')}")
     listed = "; ".join(reasons)
     if error.because:
         return f"{text}, which contradicts {listed}"
@@ -201,16 +201,12 @@ def _describe(entry: dict[str, Any], name: str, server: int | None) -> str:
 
 def format_verdict(source: Path | str, verdict: Verdict, excerpt: Excerpt) -> str:
     """Format a verdict for the terminal. *source* names the history."""
-    lines = [f"{verdict.verdict}: {verdict.why or _counted(verdict.operations, 'operation')}"]
+    lines = [f"{verdict.verdict}: {verdict.why or counted(verdict.operations, 'operation')}"]
     lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]
     for name, broken in verdict.broken.items():
         if broken["count"]:
-            violations, example = _counted(broken["count"], "violation"), broken["examples"][0]
+            violations, example = counted(broken["count"], "violation"), broken["examples"][0]
             lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {example}")
     if any(re.search(r"\bline [0-9]", text) for text in lines):
         lines.append(f"(line numbers refer to {source})")
     return "\n".join(lines)
-
-
-def _counted(count: int, noun: str) -> str:
-    return f"{count} {noun}{'' if count == 1 else 's'}"

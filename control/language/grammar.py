@@ -17,7 +17,7 @@ from base.formats.commands import Command as Command
 from base.formats.limits import MAX_KEY as MAX_KEY
 from base.formats.limits import MAX_LINE as MAX_LINE
 from base.formats.limits import MAX_VALUE as MAX_VALUE
-from base.system.display import printable
+from base.system.display import counted, printable
 from base.system.text import WHITESPACE_PATTERN, from_text, may_have_invisible, read_word, to_text
 from node.protocol.shaping import Shape
 
@@ -294,7 +294,7 @@ def _parse_json(line: bytes) -> Command | Inspection:
             raise CommandError(f'{name}: unknown field "{printable(field)}"')
     ids, count = fields.get("ids", []), _PROGRAM_COMMANDS[name].ids
     if not isinstance(ids, list) or len(ids) != count or any(type(node_id) is not int for node_id in ids):
-        raise CommandError(f'{name}: "ids" must be a list of {count} integer{"" if count == 1 else "s"}')
+        raise CommandError(f'{name}: "ids" must be a list of {counted(count, "integer")}')
     words = [b"%d" % node_id for node_id in ids]
     return _build(name, words, *(_json_bytes(name, field, fields.get(field)) for field in required))
 

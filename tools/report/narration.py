@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import assert_never
 
 from base.formats.commands import Command
-from base.system.display import capital, listed, shown
+from base.system.display import capital, counted, listed, shown
 from control.why.explain import format_key, format_value
 from control.why.whereabouts import in_line
 from tools.report.siblings import describe_conflict, list_some, list_values
@@ -194,7 +194,7 @@ class _Narrator:
         assert event.recovery is not None
         is_revival, corruptions = event.recovery.is_revival, event.recovery.corruptions
         store = event.recovery.contents or "an empty store"
-        damage = f", after skipping {corruptions} corrupt record{'s' * (corruptions > 1)}" if corruptions else ""
+        damage = f", after skipping {counted(corruptions, 'corrupt record')}" if corruptions else ""
         return f"{self._capital(event.process)} {'is revived' if is_revival else 'starts'} with {store}{damage}."
 
     def _on_linked(self, _: int, event: TimelineEvent) -> str:

@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple, assert_never
 
 from base.formats import output
 from base.formats.commands import Command
+from base.system.display import counted
 from control.trace_events import TracedProblem
 from vector_clock import Causality, Replica, VectorClock, Version
 
@@ -43,7 +44,7 @@ class Recovery(NamedTuple):
     def contents(self) -> str:
         """The recovered data for display, such as "2 writes and 1 sibling"."""
         counts = ((self.writes, "write"), (self.losers, "sibling"))
-        return " and ".join(f"{number} {noun}{'s' * (number > 1)}" for number, noun in counts if number)
+        return " and ".join(counted(number, noun) for number, noun in counts if number)
 
 
 @dataclass(slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import select
 from collections.abc import Callable
 
+from base.system.display import blank_unprintable
 from base.system.text import split_lines, to_text
 from control.console.output import terminal
 from control.language.line_reader import may_be_cut
@@ -55,7 +56,7 @@ class PlainInput:
             raise EOFError
         data = self._first_line(self._waiting)
         text, newline, _ = to_text(data).partition("\n")
-        terminal.write(self._terminal_fd, terminal.blank_unprintable(text) + newline)
+        terminal.write(self._terminal_fd, blank_unprintable(text) + newline)
         is_cut = may_be_cut(0, data)
         while not data.endswith(b"\n"):
             if self._wakeup_fd in select.select([0, self._wakeup_fd], [], [])[0]:

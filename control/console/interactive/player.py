@@ -9,10 +9,10 @@ import tempfile
 from io import FileIO
 from typing import Protocol
 
+from base.system.display import blank_unprintable
 from base.system.text import stripped
 from control.console.interactive.questions import ENTER, ESCAPE, QuestionConsole, ask
 from control.console.output.status import wrapped
-from control.console.output.terminal import blank_unprintable
 from control.console.output.text_output import line_formatter
 from control.language.examples import DIRECTION, script_path
 from control.language.script_reader import Script, ScriptStep

@@ -24,7 +24,7 @@ from base import environment
 from base.diagnostics import tracing
 from base.environment import ROOT
 from base.rpc import interrupts, transport
-from base.system.display import printable
+from base.system.display import blank_unprintable, printable
 from base.system.text import from_text, is_blank_or_comment, read_word, stripped, to_text, trim
 from control.console.interactive.completion import (
     FILE_COMMANDS,
@@ -274,7 +274,7 @@ class Prompt:
                 self._print(f"(the {len(typed) - number} remaining pasted lines were dropped)")
                 return True
             if number or not first_is_echoed:
-                self._print(PROMPT + terminal.blank_unprintable(line))
+                self._print(PROMPT + blank_unprintable(line))
             if not self._run_line(line):
                 self._queued = typed[number + 1 :]
                 return False

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
+from base.system.display import counted
 from vector_clock import Context
 
 if TYPE_CHECKING:  # importing this needs RPyC, and --help must work without it
@@ -48,15 +49,15 @@ def draw(overview: Overview, width: int, height: int | None = None, before: Over
     if not overview.servers:
         how = "joinServer 0 starts a server, and then joinClient 5 0 a client"
         return wrapped("", f"nothing has been started yet; {how}", width)
-    lines = _draw(overview, width, before, counted=False)
+    lines = _draw(overview, width, before, counts_links=False)
     if height is not None and len(lines) > height and len(overview.links) > MAX_MATRIX_SERVERS:
-        lines = _draw(overview, width, before, counted=True)
+        lines = _draw(overview, width, before, counts_links=True)
     return lines
 
 
-def _draw(overview: Overview, width: int, before: Overview | None, counted: bool) -> list[str]:
+def _draw(overview: Overview, width: int, before: Overview | None, counts_links: bool) -> list[str]:
     partitions = overview.partitions()
-    servers = [*_servers(overview, partitions, width, before, counted)]
+    servers = [*_servers(overview, partitions, width, before, counts_links)]
     lines = _table(servers, width)
     if len(partitions) > 1:
         lines += wrapped("partitions: ", " | ".join(_ranges(partition) for partition in partitions), width)
@@ -96,7 +97,7 @@ def _chunks(ids: list[int]) -> Iterator[str]:
 
 
 def _servers(
-    overview: Overview, partitions: list[list[int]], width: int, before: Overview | None, counted: bool
+    overview: Overview, partitions: list[list[int]], width: int, before: Overview | None, counts_links: bool
 ) -> Iterator[tuple[str, ...]]:
     """Yield the rows of the server table, ordered by partition, with killed servers last."""
     running = [server for partition in partitions for server in partition]
@@ -113,7 +114,7 @@ def _servers(
             links = overview.links[server]
             if as_matrix:
                 shown = _matrix_row("", [_mark(server, other, links) for other in running], digits)
-            elif counted:
+            elif counts_links:
                 shown = f"{len(links)}"
             else:
                 shown = "all others" if links == {*partition} - {server} != set() else _ranges(links) or "none"
@@ -181,14 +182,10 @@ def _describe_reach(server: int, partition: Iterable[int], overview: Overview) -
 def _describe_missing(here: int, elsewhere: int) -> str:
     """Describe the counts of missing writes, or return "" if both are zero."""
     if here and elsewhere:
-        return f"missing {_writes(here)} from its partition, {elsewhere} from others"
+        return f"missing {counted(here, 'write')} from its partition, {elsewhere} from others"
     if here:
-        return f"missing {_writes(here)}"
-    return f"missing {_writes(elsewhere)} from other partitions" if elsewhere else ""
-
-
-def _writes(count: int) -> str:
-    return "1 write" if count == 1 else f"{count} writes"
+        return f"missing {counted(here, 'write')}"
+    return f"missing {counted(elsewhere, 'write')} from other partitions" if elsewhere else ""
 
 
 def _shapes(overview: Overview) -> str:

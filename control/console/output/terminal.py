@@ -65,11 +65,6 @@ def write(fd: int, text: str) -> None:
             data = data[os.write(fd, data) :]
 
 
-def blank_unprintable(text: str) -> str:
-    """Replace the characters that could act on a terminal with spaces."""
-    return "".join(c if c.isprintable() else " " for c in text)
-
-
 def draw(fd: int, text: str) -> None:
     """Draw or erase a progress line. In the background, do nothing, because the user is typing in that line."""
     if is_in_foreground(fd):

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Literal
 
-from base.system.display import listed, printable
+from base.system.display import counted, listed, printable
 from control.console import signals
 from control.console.output import terminal
 from tools.grading.bug_search.descriptions import describe, explanation, headline, remarks
@@ -65,7 +65,7 @@ class SearchReport:
     def summary(self, seed: int, replay_command: str) -> Iterator[str]:
         """Yield a line for each kind of failure, and the command that replays the shortest script."""
         examples = sorted(self._examples.values(), key=by_length)
-        found = f"{_counted(len(examples), 'kind')} of failure" if examples else "no violation"
+        found = f"{counted(len(examples), 'kind')} of failure" if examples else "no violation"
         scope = f" in {_counted_sources(self.runs)}" if self.runs else ""
         seed_note = f" (--seed {seed})" if self.runs["random script"] else ""
         yield f"Found {found}{scope}{seed_note}{':' if examples else '.'}"
@@ -133,8 +133,4 @@ def _saved_as(finding: Finding) -> str:
 
 
 def _counted_sources(counts: Counter[Source]) -> str:
-    return listed(_counted(number, source) for source, number in counts.items())
-
-
-def _counted(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
+    return listed(counted(number, source) for source, number in counts.items())

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
+from base.system.display import counted
 from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
@@ -170,7 +171,7 @@ class GradeOutputs:
 
     def _write_own(self, file: WrittenFile, text: str, sheet: Marksheet) -> list[str]:
         students = _students_in(file, sheet)
-        origin = _FROM_RECORD if self.csv else f"the work of {students} student{'s' * (students != 1)}"
+        origin = _FROM_RECORD if self.csv else f"the work of {counted(students, 'student')}"
         return _attempt(write_own, file.path, (_stamped(file.form, text, origin) if self.is_class else text).encode())
 
     def _remove_obsolete_pages(self, record: ClassRecord, pages: Collection[WrittenFile]) -> list[str]:
