@@ -80,6 +80,18 @@ def test_aggregation_when_zoomed_out(large: Path, chromium: Any) -> None:
 
 
 @pytest.mark.long
+def test_buckets_list_their_lines_in_order(large: Path, chromium: Any) -> None:
+    with opened(chromium, large, viewport=size("laptop")) as page:
+        use(page, "#fit")
+        lines = []
+        for bar in page.locator("#canvas rect.sum.command").all():
+            bar.hover()
+            lines += map(int, re.findall(r"line (\d+)", page.locator("#tip").inner_text()))
+        assert len(str(lines[0])) < len(str(lines[-1]))  # so the order of texts would differ
+        assert lines == sorted(lines)
+
+
+@pytest.mark.long
 def test_minimap(large: Path, chromium: Any) -> None:
     with opened(chromium, large, viewport=size("laptop")) as page:
         page.evaluate("diagram.scroller.scrollTop = 0")
