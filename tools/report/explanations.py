@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter, itemgetter
-from typing import assert_never
+from typing import NamedTuple, assert_never
 
 from base.formats.causes import Cause
 from base.formats.commands import Command
@@ -28,42 +28,66 @@ def explain_operations(timeline: RunTimeline) -> None:
         operation.why = explainer.explain(operation)
 
 
+class _Winner(NamedTuple):
+    """The write that a server has for a key, from a position in the script on."""
+
+    position: int
+    write: int | None
+
+
+class _Restart(NamedTuple):
+    """A restart after which a server no longer had its winner of a key."""
+
+    server: int
+    write: int
+    event: int
+
+
 class _Explainer:
+    """Servers, writes and events are indexes into the timeline. `_id` turns a process into the id that users know."""
+
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
         self._id = timeline.id_of
         self._commands = [number for number, event in enumerate(timeline.events) if event.kind == "command"]
-        self._uptimes: dict[int, list[Uptime]] = defaultdict(list)  # by server
-        for uptime in timeline.uptimes:
-            self._uptimes[uptime.process].append(uptime)
-        # By key and server: (position, write) for each new winner.
-        self._winners: dict[str, dict[int, list[tuple[int, int | None]]]] = defaultdict(lambda: defaultdict(list))
-        # By key: (server, write, event) for each winner that a server no longer had after a restart.
-        self._losses: dict[str, list[tuple[int, int, int]]] = defaultdict(list)
-        for position, change in timeline.changes_in_script_order():
-            winners = self._winners[change.key][change.server]
-            if timeline.events[change.event].kind == "started" and winners and winners[-1][1] is not None:
-                self._losses[change.key].append((change.server, winners[-1][1], change.event))
-            winners.append((position, change.write))
-        self._reached: dict[int, set[int]] = defaultdict(set)  # by timestamp: a fail-over can store one put twice
-        for write in timeline.writes:
-            self._reached[write.timestamp].update([arrival.server for arrival in write.arrivals])
         self._servers = {
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
-        self._siblings: dict[tuple[int, str], list[tuple[int, tuple[int, ...]]]] = defaultdict(list)  # by position
-        self._deaths: dict[int, set[int]] = defaultdict(set)  # by the end of the command that has noticed them
-        for number, event in enumerate(timeline.events):
+        self._partitions_by_id = [
+            [[*map(self._id, one)] for one in partitions] for _, partitions in timeline.partitions
+        ]
+        self._uptimes: dict[int, list[Uptime]] = defaultdict(list)  # by server
+        for uptime in timeline.uptimes:
+            self._uptimes[uptime.process].append(uptime)
+        self._reached: dict[int, set[int]] = defaultdict(set)  # by timestamp: a fail-over can store one put twice
+        for write in timeline.writes:
+            self._reached[write.timestamp].update([arrival.server for arrival in write.arrivals])
+        self._index_winners()
+        self._index_events()
+        self._missed = self._find_missed_puts()
+        self._gossiped_from = self._find_gossiped_answers()
+        self._connections = _connections_at_failures(timeline)
+
+    def _index_winners(self) -> None:
+        """List each key's winners on each server, and the restarts that lost one."""
+        self._winners: dict[str, dict[int, list[_Winner]]] = defaultdict(lambda: defaultdict(list))
+        self._losses: dict[str, list[_Restart]] = defaultdict(list)
+        for position, change in self._timeline.changes_in_script_order():
+            winners = self._winners[change.key][change.server]
+            previous = winners[-1].write if winners else None
+            if previous is not None and self._timeline.events[change.event].kind == "started":
+                self._losses[change.key].append(_Restart(change.server, previous, change.event))
+            winners.append(_Winner(position, change.write))
+
+    def _index_events(self) -> None:
+        """List the deaths by the end of the command that noticed them, and the siblings by server and key."""
+        self._deaths: dict[int, set[int]] = defaultdict(set)
+        self._siblings: dict[tuple[int, str], list[tuple[int, tuple[int, ...]]]] = defaultdict(list)
+        for number, event in enumerate(self._timeline.events):
             if event.problem and event.problem.cause.kind == "died" and event.problem.cause.node in self._servers:
                 self._deaths[self._end_of_command(number)].add(self._servers[event.problem.cause.node])
             for conflict in event.conflicts:
                 self._siblings[event.process, conflict.key].append((event.position, conflict.siblings))
-        self._partitions_by_id = [
-            [[*map(self._id, one)] for one in partitions] for _, partitions in timeline.partitions
-        ]
-        self._missed = self._find_missed_puts()
-        self._gossiped_from = self._find_gossiped_answers()
-        self._connections = _connections_at_failures(timeline)
 
     def explain(self, operation: TimelineOperation) -> list[str]:
         if operation.outcome == "unusable" and not operation.asked:
@@ -106,28 +130,37 @@ class _Explainer:
         ]
 
     def _facts(self, get: TimelineOperation) -> GetFacts:
-        dependency = None
-        if get.seen is not None and get.seen_by is not None:
-            write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
-            dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
         # A server may have answered well, and failed before the client had the answer.
         heard = [one for one in get.asked if one.verdict == "ERR_DEP"]
         heard += get.asked[-1:] if get.outcome != "ERR_DEP" else []
         asked = [(self._id(one.server), None if one.held is None else self._held_write(one.held)) for one in heard]
-        facts = GetFacts(self._id(get.client), get.key, dependency, asked, cite=self._cite(get))
-        facts.gossiped_from, facts.is_err_dep = self._gossiped_from.get(get.command), get.outcome == "ERR_DEP"
-        if facts.is_err_dep and dependency and get.seen is not None and asked:
+        facts = GetFacts(self._id(get.client), get.key, self._dependency(get), asked, cite=self._cite(get))
+        facts.gossiped_from = self._gossiped_from.get(get.command)
+        facts.is_err_dep = get.outcome == "ERR_DEP"
+        if not heard:
+            return facts
+        if facts.is_err_dep and facts.dependency and get.seen is not None:
             facts.whereabouts = self._whereabouts(get.key, get.seen, heard)
-        elif get.write is not None and asked:
+        elif get.write is not None:
             # The timeline's winner differs from the answer if the trace comes from a store with another conflict rule.
             answer = self._held_write(get.write)
-            siblings = [self._held_write(one) for one in (heard[-1].held, *heard[-1].losers) if one is not None]
-            if answer in siblings:
-                facts.losers = [write for write in siblings if write != answer]
-            asked[-1] = asked[-1][0], answer
-        if (missed := self._missed.get(get.command)) is not None and asked:
-            facts.missed, facts.whereabouts = self._held_write(missed), self._whereabouts(get.key, missed, heard[-1:])
+            facts.asked[-1] = self._id(heard[-1].server), answer
+            facts.losers = self._other_siblings(answer, heard[-1])
+        if (missed := self._missed.get(get.command)) is not None:
+            facts.missed = self._held_write(missed)
+            facts.whereabouts = self._whereabouts(get.key, missed, heard[-1:])
         return facts
+
+    def _dependency(self, get: TimelineOperation) -> Dependency | None:
+        if get.seen is None or get.seen_by is None:
+            return None
+        write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
+        return Dependency(write.value, write.timestamp, source.is_write, source.where)
+
+    def _other_siblings(self, write: HeldWrite, answer: ServerAnswer) -> list[HeldWrite]:
+        """Return the siblings of a write on the server that answered, or none if it doesn't have that write."""
+        siblings = [self._held_write(one) for one in (answer.held, *answer.losers) if one is not None]
+        return [other for other in siblings if other != write] if write in siblings else []
 
     def _cite(self, operation: TimelineOperation) -> Cite:
         return partial(cite_from, operation.where, is_prompt=self._timeline.scripts == ["the prompt"])
@@ -195,11 +228,7 @@ class _Explainer:
         """
         events, writes, event = self._timeline.events, self._timeline.writes, asked[0].event
         position, required = events[event].position, writes[wanted].timestamp
-        holders: dict[int, HeldWrite] = {}
-        for server, winners in self._winners[key].items():
-            count = bisect_right(winners, position, key=itemgetter(0))
-            if count and (winner := winners[count - 1][1]) is not None and writes[winner].timestamp >= required:
-                holders[server] = self._held_write(winner)
+        holders = self._holders(key, required, position)
         lost = {
             server: self._loss(write, restart)
             for server, write, restart in self._losses[key]
@@ -226,6 +255,16 @@ class _Explainer:
             is_any_down=any(uptime and server not in running for server, uptime in uptimes.items()),
             was_delivered=any(one.server in reached and one.server not in lost for one in asked),
         )
+
+    def _holders(self, key: str, required: int, position: int) -> dict[int, HeldWrite]:
+        """Return the servers whose winner at a position has at least the *required* timestamp, with that winner."""
+        holders = {}
+        for server, winners in self._winners[key].items():
+            count = bisect_right(winners, position, key=attrgetter("position"))
+            winner = winners[count - 1].write if count else None
+            if winner is not None and self._timeline.writes[winner].timestamp >= required:
+                holders[server] = self._held_write(winner)
+        return holders
 
     def _loser_timestamps(self, server: int, key: str, position: int) -> list[int]:
         changes = self._siblings[server, key]
