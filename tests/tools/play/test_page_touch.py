@@ -151,10 +151,12 @@ def test_picture_stays_in_view_with_a_why_card(page: Any, play: PlayProcess) -> 
     enter(page, "why")
     expect(page, "#query", "ERR_DEP")
     shown(page)
-    page.mouse.click(*centre(page, 1))
+    point, picture = centre(page, 1), page.locator("#stage").bounding_box()
+    page.mouse.click(*point)
     expect(page, "#inspector h2", "Server 1")
     shown(page)
-    assert page.evaluate(SHOWS_CONTROLS) and page.locator("#stage").bounding_box()["y"] >= 0
+    assert page.evaluate(SHOWS_CONTROLS)
+    assert page.locator("#stage").bounding_box() == picture
 
 
 def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:
