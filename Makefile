@@ -86,7 +86,7 @@ plots: .venv/ready
 	@$(IN_VENV) scripts/simulate.py --plot-delay docs/staleness.svg
 
 # Index URLs are machine-specific and stay out of the files. Constraints keep versions equal across files.
-COMPILE = .venv/bin/uv pip compile --quiet --no-config --universal --python-version 3.11 --generate-hashes \
+COMPILE = .venv/bin/uv pip compile --quiet --no-config --universal --python-version 3.14 --generate-hashes \
 	--no-emit-index-url --no-emit-find-links --annotation-style line --custom-compile-command "make lock"
 lock: .venv/ready
 	@$(INSTALL) -r scripts/requirements-lock.txt >&2

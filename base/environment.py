@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from typing import NoReturn
 
-OLDEST = (3, 11)
+OLDEST = (3, 14)
 """The oldest supported Python."""
 
 OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", "tqdm": "the progress bar"}
@@ -227,7 +227,7 @@ def _venv_package_folders() -> "list[str]":
 
 
 def _minor_version(name: str) -> int:
-    """Return 13 for a name such as python3.13 or python3.13t, and 0 for one without a version."""
+    """Return 15 for a name such as python3.15 or python3.15t, and 0 for one without a version."""
     return int("".join(filter(str.isdecimal, name.partition("3.")[2][:2])) or 0)
 
 

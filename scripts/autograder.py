@@ -3,7 +3,7 @@
 
     scripts/autograder.py tests/ -o autograder.zip
 
-The allowed outputs are computed now, so on Gradescope the zip file needs only Python 3.11, which its setup.sh installs
+The allowed outputs are computed now, so on Gradescope the zip file needs only Python 3.14, which its setup.sh installs
 if necessary. docs/gradescope.md describes how to use it.
 """
 

@@ -8,7 +8,7 @@ case $self in
 *) here=. ;;
 esac
 case /$here/ in
-*/../*) here=$(CDPATH= cd -P -- "$here" && pwd) ;; # from 3.14 on, Python warns about ".." in its own path
+*/../*) here=$(CDPATH= cd -P -- "$here" && pwd) ;; # Python warns about ".." in its own path
 esac
 if [ -d /dev/stdin ]; then # Python would fail with a ten-line message
     echo "error: standard input: Is a directory" >&2

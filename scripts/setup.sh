@@ -13,7 +13,7 @@ unsuitable() { # prints what is wrong with a Python; nothing if it is suitable
     "$1" -E -c '
 import sys
 
-if sys.version_info < (3, 11):
+if sys.version_info < (3, 14):
     print("it is %d.%d" % sys.version_info[:2])
     sys.exit()
 for module in ("venv", "ensurepip", "ssl"):
@@ -33,7 +33,7 @@ reason_to_replace() { # prints nothing if pip can install into .venv without cha
     .venv/bin/python -E -c '
 import os, sys
 
-if sys.version_info < (3, 11):
+if sys.version_info < (3, 14):
     os.write(3, ("its Python is %d.%d" % sys.version_info[:2]).encode())
 elif not os.path.samefile(sys.prefix, ".venv"):
     os.write(3, b"it is not a virtual environment")
@@ -42,7 +42,7 @@ elif not os.path.samefile(sys.prefix, ".venv"):
 
 choose_python() { # sets `chosen`
     reasons=
-    if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.13 python3.12 python3.11 python3.14 python3.15; fi
+    if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.15 python3.14; fi
     for chosen; do
         reason=$(unsuitable "$chosen")
         if [ -z "$reason" ]; then return; fi
@@ -50,7 +50,7 @@ choose_python() { # sets `chosen`
             reasons="$reasons${reasons:+; }$chosen: $reason"
         fi
     done
-    fail "Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
+    fail "Daadkvs needs Python 3.14 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
 }
 
 create_venv() {

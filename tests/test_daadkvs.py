@@ -439,7 +439,7 @@ def test_old_python_can_run_the_module_but_not_import_it() -> None:
         for name in ("__main__", "daadkvs")
     )
     assert (ran.stdout.split()[:1], ran.stderr) == (["Daadkvs"], "")
-    assert imported.stderr.endswith("ImportError: Daadkvs needs Python 3.11 or later\n")
+    assert imported.stderr.endswith("ImportError: Daadkvs needs Python 3.14 or later\n")
 
 
 @pytest.mark.long

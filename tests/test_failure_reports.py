@@ -122,16 +122,11 @@ def expire_soon(): signal.setitimer(signal.ITIMER_REAL, 0.05)
 """
 """The tests below bring the limit forward, so that it expires where they hang, however busy the machine is."""
 
-LOOP_WITHOUT_LINE_NUMBER = """
-import itertools
-
+HANGING_LOOP = """
 def test_loop():
     expire_soon()
-    for number in itertools.repeat(0):
-        if number:
-            number = 0
+    while True: pass
 """
-"""Python 3.11 handles signals only at this loop's last jump, which has no line number."""
 
 HANGING_PROPERTY = """
 from hypothesis import given, strategies
@@ -165,11 +160,11 @@ def test_second(outer): ...
 @pytest.mark.parametrize(
     ("tests", "summary", "once"),
     [
-        (LOOP_WITHOUT_LINE_NUMBER, "1 failed", "FAILED tests/test_mine.py::test_loop"),
+        (HANGING_LOOP, "1 failed", "FAILED tests/test_mine.py::test_loop"),
         (HANGING_PROPERTY, "1 failed", "attempt begins"),
         (HANGING_TEARDOWN, "2 passed, 1 error", "cleaned up"),
     ],
-    ids=["no line number", "Hypothesis", "teardown"],
+    ids=["loop", "Hypothesis", "teardown"],
 )
 def test_time_limit_is_an_ordinary_failure(project: Path, tests: str, summary: str, once: str) -> None:
     if "hypothesis" in tests:

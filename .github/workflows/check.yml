@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.15"] # the oldest and the newest
+        python: ["3.14", "3.15"] # the oldest and the newest
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v6
@@ -27,17 +27,20 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: python:3.11-trixie # Debian's own Python 3.13 serves as the second interpreter
+      image: python:3.14-trixie
       options: --privileged --init --shm-size 2g # tests create namespaces and mount file systems
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # a test upgrades from the first release
-      - uses: mamba-org/setup-micromamba@v3 # .ci/current-python installs its Python with it
+      - uses: mamba-org/setup-micromamba@v3 # .ci/run installs the second Python with it
         with:
           init-shell: none
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: git config --global --add safe.directory '*'
-      - run: PYTHON=python3.11 DAADKVS_OTHER_PYTHON=/usr/bin/python3 .ci/run
+      - run: .ci/run
   macos:
     runs-on: ${{ matrix.system }}
     continue-on-error: ${{ matrix.system == 'macos-26' }} # advisory
@@ -50,7 +53,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
           cache: pip
           cache-dependency-path: "**/requirements*.txt"
       - run: .ci/macos

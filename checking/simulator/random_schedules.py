@@ -128,7 +128,7 @@ def check_seeds(
     *progress* is called with the number of schedules that are done.
     """
     # Only this process should handle Ctrl-C. The workers inherit the blocked signal if they are forked, which is not
-    # the default on macOS or from Python 3.14 on.
+    # the default.
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])

@@ -55,9 +55,9 @@ SSH = (
     "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",  # these are meant for interactive sessions
 )  # fmt: skip
 
-PYTHONS = ("python3", "python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
+PYTHONS = ("python3", "python3.15", "python3.14")
 
-NO_PYTHON = "it has no Python 3.11 or later"
+NO_PYTHON = "it has no Python 3.14 or later"
 
 SSH_FAILED = 255
 """The exit status for ssh's own errors. Any other is the remote command's."""
@@ -65,7 +65,7 @@ SSH_FAILED = 255
 LAUNCHER = (
     "for python; do "
     'case $python in "~/"*) python=$HOME${python#?};; esac; '
-    '"$python" -I -S -c "import sys; sys.version_info < (3, 11) and sys.exit(99); '
+    '"$python" -I -S -c "import sys; sys.version_info < (3, 14) and sys.exit(99); '
     'file = sys.stdin.buffer; exec(file.read(int(file.readline())))"; '
     "case $? in 2|99|126|127) ;; *) exit; esac; "  # Python 2, too old, not executable, not found
     f"done; echo {NO_PYTHON} >&2"

@@ -125,7 +125,7 @@ def test_old_python_restarts_or_reports(checkout: Path) -> None:
     argv = [bare_python(), "-c", AS_OLD]
     assert_runs([*argv, str(checkout / "master.py")], checkout, {})
     (checkout / ".venv").unlink()
-    message = "Daadkvs needs Python 3.11 or later, not 3.9; run `make` to set up .venv and ./master"
+    message = "Daadkvs needs Python 3.14 or later, not 3.9; run `make` to set up .venv and ./master"
     programs = [checkout / "scripts" / name for name in SCRIPTS]
     for program in (checkout / "master.py", *programs):
         done = subprocess.run([*argv, str(program)], capture_output=True, text=True, check=False)

@@ -143,16 +143,16 @@ def machine(checkout: Path) -> Machine:
     return Machine(checkout)
 
 
-TOO_OLD = "sys.version_info = (3, 10, 13)"
+TOO_OLD = "sys.version_info = (3, 13, 5)"
 
 NO_PIP = "sys.modules['ensurepip'] = None"
 
-NEEDS = "error: Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl"
+NEEDS = "error: Daadkvs needs Python 3.14 or later, with its modules venv, ensurepip and ssl"
 
 
 @pytest.mark.parametrize(
     ("pretence", "message"),
-    [(TOO_OLD, "it is 3.10"), (NO_PIP, "it has no module ensurepip"), ("sys.exit(1)", "it cannot be run")],
+    [(TOO_OLD, "it is 3.13"), (NO_PIP, "it has no module ensurepip"), ("sys.exit(1)", "it cannot be run")],
 )
 def test_unsuitable_python_is_reported(machine: Machine, pretence: str, message: str) -> None:
     chosen = machine.add("python", pretence)
@@ -169,11 +169,10 @@ def test_no_python_at_all(machine: Machine) -> None:
 
 def test_first_suitable_python_is_chosen(machine: Machine) -> None:
     machine.add("python3", NO_PIP)
-    machine.add("python3.13", TOO_OLD)
-    machine.add("python3.12")
-    machine.add("python3.11")
+    machine.add("python3.15")
+    machine.add("python3.14")
     done = machine.make()
-    assert (done.returncode, machine.set_up_by()) == (0, ["python3.12"])
+    assert (done.returncode, machine.set_up_by()) == (0, ["python3.15"])
     assert errors(done) == ["setting up .venv …", "./master is ready: ./master < script"]
 
 
@@ -262,7 +261,7 @@ def test_dev_tools_are_installed_on_demand(set_up: Machine) -> None:
 @pytest.mark.parametrize(
     ("pretence", "reason"),
     [
-        (TOO_OLD, "its Python is 3.10"),
+        (TOO_OLD, "its Python is 3.13"),
         ("sys.exit(1)", "its Python cannot be run"),
         ("sys.prefix = '/usr'", "it is not a virtual environment"),
         ("pass", "it is a symlink"),
@@ -386,7 +385,7 @@ def test_help_lists_the_targets(checkout: Path) -> None:
 
 
 def test_launcher_passes_a_path_without_dot_dot(checkout: Path) -> None:
-    """From 3.14 on, Python warns about one."""
+    """Python warns about one."""
     (checkout / ".venv").unlink()
     python = checkout / ".venv" / "bin" / "python"
     python.parent.mkdir(parents=True)

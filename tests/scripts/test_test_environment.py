@@ -312,7 +312,6 @@ def test_cleanup_removes_only_an_abandoned_folder(project: Path, tmp_path: Path,
     assert [*temporary.iterdir()] == [foreign]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 13), reason="not applicable: this Python doesn't colour tracebacks")
 def test_end_of_input_with_forced_colours(project: Path) -> None:
     hand_in(project, {"master.py": "import store\ninput()\n"})
     run_test(project, "--python", sys.executable, FORCE_COLOR="1", NO_COLOR="")

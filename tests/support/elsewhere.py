@@ -86,8 +86,6 @@ def imitate_macos() -> None:
     _imitate_unix_sockets()
     _imitate_killpg()
     remove_linux_apis()
-    if sys.version_info < (3, 13):
-        del os.waitid
     select.PIPE_BUF = 512
     sysconfig.get_config_vars()  # loads a module that is named after the real platform
     sys.modules["_scproxy"] = SimpleNamespace(_get_proxies=dict, _get_proxy_settings=dict)  # urllib needs it there

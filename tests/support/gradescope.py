@@ -34,7 +34,7 @@ def start(
         packed.extractall(root / "source")
     stubs = tests.parent / "stubs"  # so that setup.sh installs nothing and adds no user
     stubs.mkdir()
-    (stubs / "python3").symlink_to("/usr/bin/python3" if in_docker else base_python())  # within its user's reach
+    (stubs / "python3").symlink_to(Path(base_python()).resolve())  # its user may be unable to follow pyenv's links
     for name in ("apt-get", "useradd", "id"):
         (stubs / name).write_text("#!/bin/sh\nexit 0\n")
         (stubs / name).chmod(0o755)

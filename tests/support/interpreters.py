@@ -20,7 +20,7 @@ def small_environment(folder: Path, is_other: bool = False, extra_modules: tuple
         pytest.skip("needs a second Python; set DAADKVS_OTHER_PYTHON")
     subprocess.run([base, "-m", "venv", "--without-pip", folder], check=True)
     packages = next(folder.glob("lib/*/site-packages"))
-    for spec in filter(None, map(find_spec, ("rpyc", "plumbum", "typing_extensions", "msgpack", *extra_modules))):
+    for spec in filter(None, map(find_spec, ("rpyc", "plumbum", "msgpack", *extra_modules))):
         source = Path(*spec.submodule_search_locations or [spec.origin])
         (packages / source.name).symlink_to(source)
     return str(folder / "bin" / "python")

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import signal
-import sys
 from collections.abc import Callable, Generator
-from types import FrameType
 
 import pytest
 
@@ -38,17 +36,6 @@ class TimeLimit:
     def pytest_enter_pdb(self) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
-    def _expire(self, _: int, frame: FrameType) -> None:
-        """Fail now, or at the next line if the signal has hit a jump without a line number, which pytest can't report.
-
-        A later signal wouldn't do, because that jump may be the only place where a loop handles signals.
-        """
-        __tracebackhide__ = True
-        if frame.f_lineno is not None:
-            self._fail()
-        frame.f_trace = self._fail
-        sys.settrace(lambda *_: None)  # enables f_trace until that raises
-
-    def _fail(self, *_: object) -> None:
+    def _expire(self, *_: object) -> None:
         __tracebackhide__ = True
         raise TimeLimitExceeded(f"still running after {self._seconds:g} s; DAADKVS_PATIENCE sets this limit")

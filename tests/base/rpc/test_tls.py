@@ -134,7 +134,7 @@ def test_abort_from_another_thread() -> None:
 @pytest.mark.parametrize("waiting", ["send", "recv"])
 @pytest.mark.parametrize("failing", ["send", "recv", "handshake"])
 def test_failure_spares_other_connections(host: EchoServer, failing: str, waiting: str) -> None:
-    """This can fail only with OpenSSL 3.4 or later, as under .ci/current-python."""
+    """This can fail only with OpenSSL 3.4 or later, as under .ci/run."""
     with tls.listen(f"{PREFIX}:0") as mute, ThreadPoolExecutor(1) as pool:
         admitted = pool.submit(mute.admit)
         with tls.connect(mute.address, LIMIT_SECONDS) as healthy, admitted.result():

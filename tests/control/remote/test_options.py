@@ -183,21 +183,6 @@ def test_rejected_certificate(scheduler_by: str, driver_by: str, expected: str, 
     assert re.fullmatch(rf"error: tls://127.0.0.1:{port}: {expected}\n", result.stderr)
 
 
-STRICT_MASTER = """
-import ssl, sys
-create = ssl.create_default_context
-
-def create_strict(*args, **kwargs):  # the default from Python 3.13 on
-    context = create(*args, **kwargs)
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
-    return context
-
-if sys.version_info < (3, 13):
-    ssl.create_default_context = create_strict
-import master
-sys.exit(master.main())
-"""
-
 PLAIN_OPENSSL = """
 key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
 openssl req -x509 $key -subj /CN=ca -keyout ca.key -out ca.pem
@@ -216,7 +201,7 @@ def test_authority_without_key_usage() -> None:
             head.start(sys.executable, "-m", "dask", *role, "--tls-ca-file", *files, log="/tmp/log")
         wait_until(lambda: "Registered to:" in head.path("/tmp/log").read_text(), "the worker")
         head.path("/tmp/script").write_text("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n")
-        python = ("env", f"PYTHONPATH={ROOT}", sys.executable, "-c", STRICT_MASTER)
+        python = (sys.executable, str(ROOT / "master.py"))
         assert head.do(*python, "--engine", f"dask:{address}", "--tls-ca", *files, "script") == "k:v\n"
 
 

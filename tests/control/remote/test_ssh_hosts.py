@@ -6,7 +6,6 @@ import os
 import signal
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -121,7 +120,7 @@ def test_python_not_on_path(cluster: SshCluster) -> None:
     cluster.on_login(alpha, "PATH=/tmp/ssh/bare HOME=/tmp/ssh")
     assert run_on(cluster, "alpha") == SUCCESS
     assert run_on(cluster, "alpha", "--host-python", "~/bare/my python") == SUCCESS
-    error = "error: host alpha: it has no Python 3.11 or later at /missing; name one with --host-python\n"
+    error = "error: host alpha: it has no Python 3.14 or later at /missing; name one with --host-python\n"
     assert run_on(cluster, "alpha", "--host-python", "/missing") == (b"", error, 2)
 
 
@@ -136,11 +135,10 @@ def test_no_python(cluster: SshCluster) -> None:
 
 
 def test_other_python_version(cluster: SshCluster) -> None:
-    siblings = Path(sys.base_prefix).parent.glob("*3.1[2-9]*/bin/python3")
-    python = os.environ.get("DAADKVS_OTHER_PYTHON") or max(siblings, default=None)
+    python = os.environ.get("DAADKVS_OTHER_PYTHON")
     if python is None:
         pytest.skip("needs a second Python; set DAADKVS_OTHER_PYTHON")
-    assert run_on(cluster, "alpha", "--host-python", str(python)) == SUCCESS
+    assert run_on(cluster, "alpha", "--host-python", python) == SUCCESS
 
 
 def test_loopback_among_other_hosts(cluster: SshCluster) -> None:

@@ -4,9 +4,9 @@
 set -eu
 root=${AUTOGRADER_ROOT:-/autograder}
 
-find_python() { # prints the first Python that is 3.11 or later
-    for python in python3 python3.14 python3.13 python3.12 python3.11; do
-        if "$python" -I -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+find_python() { # prints the first Python that is 3.14 or later
+    for python in python3 python3.15 python3.14; do
+        if "$python" -I -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; then
             command -v "$python"
             return
         fi
@@ -17,11 +17,15 @@ python=$(find_python)
 if [ -z "$python" ]; then
     export DEBIAN_FRONTEND=noninteractive
     apt-get update
-    apt-get install -y python3.11 || apt-get install -y python3
+    if ! apt-get install -y python3.14; then # older releases of Ubuntu don't have it
+        apt-get install -y software-properties-common
+        add-apt-repository -y ppa:deadsnakes/ppa
+        apt-get install -y python3.14
+    fi
     python=$(find_python)
 fi
 if [ -z "$python" ]; then
-    echo "error: Python 3.11 or later is not available" >&2
+    echo "error: Python 3.14 or later is not available" >&2
     exit 1
 fi
 echo "$python" > "$root/source/interpreter"

@@ -244,7 +244,7 @@ def _attempt(step: Callable[[Submission, T], Submission], submission: Submission
             return submission.ungraded(problem)
         name = Path(error.filename or "it").name
         return replace(submission, problem=f"{name} can't be read: {error.strerror or error}")
-    except RecursionError:  # Older Pythons resolve a chain of symbolic links recursively.
+    except RecursionError:
         return replace(submission, problem="its folders or links are nested too deeply")
     except Exception as error:
         return submission.ungraded(diagnose(error))
