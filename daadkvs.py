@@ -50,7 +50,7 @@ def main() -> NoReturn:
 # Everything up to here must work in Python 3.8. The command then finds a newer one, or says that it needs one.
 if __name__ == "__main__":
     main()
-if sys.version_info < (3, 14):  # noqa: UP036 - the importing interpreter may be older
+if sys.version_info < (3, 14):
     raise ImportError("Daadkvs needs Python 3.14 or later")
 
 __all__ = [

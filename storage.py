@@ -384,7 +384,7 @@ class Storage:
             log.remove_last()
             if self._persistent or self._fsync != "never":
                 log.sync()
-        except (StorageError, OSError):
+        except StorageError, OSError:
             with as_storage_error(self._folder):
                 self._generations.compact_now(source)
 
@@ -498,7 +498,7 @@ class Generations:
         log = self._new_log()
         try:
             self._write_snapshot(self.number + 1, source.snapshot(), source.live_bytes)
-        except (StorageError, OSError):
+        except StorageError, OSError:
             log.close()
             self._abandon(log.path)
             raise
@@ -553,7 +553,7 @@ class Generations:
             self._snapshot = self._in_background(
                 self._finish_compaction, self.number, source.snapshot(), source.live_bytes
             )
-        except (StorageError, OSError):
+        except StorageError, OSError:
             if self.log.failure is not None:
                 raise StorageError(self.log.failure) from None
 
@@ -561,7 +561,7 @@ class Generations:
         """Run a task in an executor, or synchronously if none can be started."""
         try:
             executor = self._start_executor() if self._start_executor is not None else None
-        except (RuntimeError, MemoryError):
+        except RuntimeError, MemoryError:
             executor = None
         if executor is not None:
             return executor.submit(task, *arguments)
@@ -580,7 +580,7 @@ class Generations:
             log = create_file(path, header, self._durable)
             if self._durable:
                 sync_folder(self._folder)
-        except (StorageError, OSError):
+        except StorageError, OSError:
             if log is not None:
                 log.close()
             self._abandon(path)
@@ -619,7 +619,7 @@ class Generations:
             part.rename(path)
             if self._syncs_snapshots:
                 sync_folder(self._folder)
-        except (StorageError, OSError):
+        except StorageError, OSError:
             self._abandon(part)
             self._abandon(path)
             raise

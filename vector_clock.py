@@ -57,7 +57,7 @@ from enum import Enum
 from functools import lru_cache
 from itertools import filterfalse
 from operator import attrgetter, lt
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 import msgpack
 
@@ -341,7 +341,6 @@ class ReplicaClock:
 
 # -- the order of writes -----------------------------------------------------------------------------------
 
-_V = TypeVar("_V", bound=Versioned)
 
 wire_dot_of = attrgetter("server", "incarnation", "counter")
 past_of = attrgetter("past")
@@ -381,7 +380,7 @@ class CausalOrder:
         self._clocks: dict[bytes, dict[tuple[int, int], int]] = {}  # by `past`
         self._merged: dict[frozenset[bytes], _MergedClock] = {}
 
-    def not_covered(self, writes: Sequence[_V], by: Sequence[Versioned]) -> list[_V]:
+    def not_covered[V: Versioned](self, writes: Sequence[V], by: Sequence[Versioned]) -> list[V]:
         """Return those *writes* that are none of the concurrent writes *by*, and happened before none of them."""
         own = {}  # these dots are entries of the merged clock: no concurrent write covers them
         for other in by:
@@ -483,7 +482,7 @@ class Context:
             replica in self.cloud and self.cloud[replica].has(counter, counter + 1)
         )
 
-    def not_covered(self, writes: Iterable[_V]) -> Iterator[_V]:
+    def not_covered[V: Versioned](self, writes: Iterable[V]) -> Iterator[V]:
         """Yield the writes whose dots are not in the set."""
         return filterfalse(self.covers_write, writes)
 

@@ -5,26 +5,24 @@ from __future__ import annotations
 import selectors
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from base.rpc import transport
 from base.rpc.fair_deadline import CallDeadline
 from base.rpc.stubs import Call
 from base.system.deadline import Deadline
 
-_R = TypeVar("_R")
-
-Calls = Mapping[int, tuple[transport.Remote, Call[_R]]]
+type Calls[R] = Mapping[int, tuple[transport.Remote, Call[R]]]
 """By id: a connection, and the call to send over it."""
 
-PendingCalls = Mapping[int, transport.Pending[_R] | transport.CallError]
+type PendingCalls[R] = Mapping[int, transport.Pending[R] | transport.CallError]
 """By id: the call in flight, or the reason why it couldn't be sent."""
 
 
-class CallResults(NamedTuple, Generic[_R]):
+class CallResults[R](NamedTuple):
     """The results of calls, by server or client id. Each id is in exactly one of these collections."""
 
-    answers: dict[int, _R]
+    answers: dict[int, R]
     unresponsive: set[int]
     """Those that missed the deadline. Their calls can be awaited again."""
     failures: dict[int, transport.CallError]
@@ -32,9 +30,9 @@ class CallResults(NamedTuple, Generic[_R]):
     """Those whose calls were sent, but not waited for because of Ctrl-C."""
 
 
-def send(calls: Calls[_R]) -> PendingCalls[_R]:
+def send[R](calls: Calls[R]) -> PendingCalls[R]:
     """Send all these calls, without waiting for answers."""
-    sent: dict[int, transport.Pending[_R] | transport.CallError] = {}
+    sent: dict[int, transport.Pending[R] | transport.CallError] = {}
     for node_id, (remote, call) in calls.items():
         try:
             sent[node_id] = remote.send(call)
@@ -43,12 +41,12 @@ def send(calls: Calls[_R]) -> PendingCalls[_R]:
     return sent
 
 
-def send_if_room(calls: Calls[_R]) -> PendingCalls[_R]:
+def send_if_room[R](calls: Calls[R]) -> PendingCalls[R]:
     """Send calls as `send` does, but skip the processes that have left so many unread that sending could block."""
     return send({node_id: call for node_id, call in calls.items() if call[0].has_room})
 
 
-def gather(calls: PendingCalls[_R], deadline: Deadline) -> CallResults[_R]:
+def gather[R](calls: PendingCalls[R], deadline: Deadline) -> CallResults[R]:
     """Collect the answers that arrive before one shared deadline. Failures are returned, not raised.
 
     One slow process can use up the time of all, so nobody may be killed for missing it: see `await_answers`.
@@ -60,9 +58,9 @@ def gather(calls: PendingCalls[_R], deadline: Deadline) -> CallResults[_R]:
     return results
 
 
-def await_answers(
-    calls: PendingCalls[_R], seconds: float, depends_on: Callable[[int], list[int]] = lambda _: []
-) -> CallResults[_R]:
+def await_answers[R](
+    calls: PendingCalls[R], seconds: float, depends_on: Callable[[int], list[int]] = lambda _: []
+) -> CallResults[R]:
     """Give each process a `CallDeadline` of its own. They run concurrently. Failures are returned, not raised.
 
     *depends_on* maps an id to any further processes that its answer needs.
@@ -97,7 +95,7 @@ def await_answers(
     return results
 
 
-def await_failure(calls: PendingCalls[_R], is_failure: Callable[[_R], bool], seconds: float) -> bool:
+def await_failure[R](calls: PendingCalls[R], is_failure: Callable[[R], bool], seconds: float) -> bool:
     """Return True as soon as any call fails, or False once all have succeeded or nothing has come for *seconds*.
 
     The calls can be awaited again afterwards.
@@ -116,7 +114,7 @@ def await_failure(calls: PendingCalls[_R], is_failure: Callable[[_R], bool], sec
     return bool(results.failures)
 
 
-def _split(calls: PendingCalls[_R]) -> tuple[CallResults[_R], dict[int, transport.Pending[_R]]]:
+def _split[R](calls: PendingCalls[R]) -> tuple[CallResults[R], dict[int, transport.Pending[R]]]:
     """Return results that hold the calls that couldn't be sent, and the other calls."""
     failures = {node_id: call for node_id, call in calls.items() if isinstance(call, transport.CallError)}
     in_flight = {node_id: call for node_id, call in calls.items() if isinstance(call, transport.Pending)}
@@ -124,7 +122,7 @@ def _split(calls: PendingCalls[_R]) -> tuple[CallResults[_R], dict[int, transpor
 
 
 @contextmanager
-def _recording_failure(results: CallResults[_R], node_id: int) -> Iterator[None]:
+def _recording_failure[R](results: CallResults[R], node_id: int) -> Iterator[None]:
     try:
         yield
     except transport.UnresponsiveError:

@@ -112,7 +112,7 @@ class DataDirectory:
         """Choose the number that this run adds to a timestamp to get an incarnation."""
         try:
             last = int(self._lock.read())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             last = 0
         offset = (last + 1 + self._random_below(MAX_OFFSET_STEP)) % OFFSET_LIMIT
         self._lock.write(b"%020d\n" % offset)

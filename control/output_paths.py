@@ -71,7 +71,7 @@ def can_write(file: AnyPath, folder: AnyPath | None = None) -> bool:
     """Check whether a file could be written once any *folder* has been created, whatever it would replace."""
     try:
         _check_file(file, set(_check_folder(folder) if folder else ()))
-    except (OSError, ValueError):  # ValueError is for a name with a character that no file name can have.
+    except OSError, ValueError:  # ValueError is for a name with a character that no file name can have.
         return False
     return True
 

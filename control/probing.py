@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing, suppress
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from base.rpc import transport
 from base.rpc.stubs import SERVER, Call
 from control.concurrent_calls import await_answers, send
 from control.membership import ServerEntry
-
-_R = TypeVar("_R")
 
 MAX_PARALLEL_HANDSHAKES = 8
 """A connection to another host begins with a TLS handshake, for which a frozen server uses up the whole timeout."""
@@ -47,7 +45,7 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
             failures[server.id] = failure
         tried.add(server.id)
 
-    def ask(server_ids: Iterable[int], call: Call[_R], timeout: float) -> dict[int, _R]:
+    def ask[R](server_ids: Iterable[int], call: Call[R], timeout: float) -> dict[int, R]:
         results = await_answers(send({server_id: (remotes[server_id], call) for server_id in server_ids}), timeout)
         if results.interrupted:
             raise transport.CallInterruptedError

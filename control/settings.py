@@ -220,7 +220,7 @@ def _is_trace(path: Path) -> bool:
             if file.read(1) not in (b"", b"\x94"):  # a msgpack array of four elements
                 return False
         next(tracing.read(path), None)
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return False
     return True
 

@@ -17,15 +17,13 @@ import select
 import time
 from collections.abc import Callable, Collection, Generator, Iterator
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from base.diagnostics import tracing
 from base.rpc import transport
 from base.rpc.stubs import Call
 from node.protocol.peer import Exchange
 from node.protocol.shaping import Delivery, LinkChannel, LinkChannels
-
-_R = TypeVar("_R")
 
 Send = Callable[[LinkChannel, int], Delivery]
 """Decides the delivery of a message that is sent now, given how often it was lost before (`LinkChannel.send`)."""
@@ -38,15 +36,15 @@ class CallCancelledError(Exception):
     """A call was abandoned because a new request arrived."""
 
 
-def call(
+def call[R](
     connect: Callable[[], transport.Remote],
     channels: LinkChannels,
     send: Send,
     callee: str,
-    request: Call[_R],
+    request: Call[R],
     *,
     retransmit: bool,
-) -> Generator[float, None, _R]:
+) -> Generator[float, None, R]:
     """Make a call over a shaped link: yield resume times, and return the answer.
 
     *connect* is called when the request is due. Without *retransmit*, a lost message fails the call. *callee* names the
@@ -91,7 +89,7 @@ def _trace(direction: str, name: str, callee: str, stamp: tracing.Stamp | None, 
 # -- one at a time -----------------------------------------------------------------------------------------
 
 
-def run_to_completion(steps: Generator[float, None, _R], connection_fd: int, cancel_fd: int) -> _R:
+def run_to_completion[R](steps: Generator[float, None, R], connection_fd: int, cancel_fd: int) -> R:
     """Run a delayed call to completion and return its answer.
 
     The call fails if the peer closes *connection_fd*. Raises CallCancelledError if *cancel_fd* becomes readable.
@@ -113,7 +111,7 @@ def run_to_completion(steps: Generator[float, None, _R], connection_fd: int, can
                 time.sleep(max(0.0, due - time.monotonic()))  # less than a millisecond, the unit of poll
                 due = next(steps)
     except StopIteration as end:
-        answer: _R = end.value
+        answer: R = end.value
         return answer
 
 
@@ -123,7 +121,7 @@ def run_to_completion(steps: Generator[float, None, _R], connection_fd: int, can
 class _ScheduledExchange(NamedTuple):
     due: float
     exchange: Exchange
-    steps: Generator[float, None, None]
+    steps: Generator[float]
 
 
 class CallScheduler:
@@ -137,7 +135,7 @@ class CallScheduler:
         """The neighbours with an exchange in flight."""
         return tuple(self._in_flight)
 
-    def add(self, exchange: Exchange, steps: Generator[float, None, None]) -> None:
+    def add(self, exchange: Exchange, steps: Generator[float]) -> None:
         """Schedule an exchange, whose *steps* yield resume times. The first step is due immediately."""
         self._in_flight[exchange.neighbour] = _ScheduledExchange(AT_ONCE, exchange, steps)
 

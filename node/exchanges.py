@@ -23,7 +23,6 @@ import math
 import threading
 import time
 from collections.abc import Callable, Container, Generator, Iterable
-from typing import TypeVar
 
 import msgpack
 
@@ -39,8 +38,6 @@ from node.protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, Gos
 from node.protocol.shaping import Delivery, LinkChannel
 from router import FEW_NEIGHBOURS
 from vector_clock import VectorClock
-
-_R = TypeVar("_R")
 
 MAX_IDLE_CONNECTIONS = FEW_NEIGHBOURS
 """The most connections that a server keeps open between gossip rounds."""
@@ -59,7 +56,7 @@ class ConnectionPool:
         self._send = send
         self._remotes: dict[int, tuple[Link, transport.Remote]] = {}
 
-    def call(self, neighbour: int, link: Link, retransmit: bool, call: Call[_R]) -> Generator[float, None, _R]:
+    def call[R](self, neighbour: int, link: Link, retransmit: bool, call: Call[R]) -> Generator[float, None, R]:
         """Call a neighbour's method and return the result. Raises CallError.
 
         On a shaped link, this generator yields the times at which to resume it, and resends lost messages if
@@ -159,7 +156,7 @@ class Exchanges:
 
     # -- an exchange ---------------------------------------------------------------------------------------
 
-    def _run(self, exchange: Exchange, is_gossip: bool) -> Generator[float, None, None]:
+    def _run(self, exchange: Exchange, is_gossip: bool) -> Generator[float]:
         """Run an exchange step by step, yielding the times at which to resume.
 
         Raises CallError, ExchangeAbortedError or an error from the log. Earlier answers remain applied.
@@ -317,7 +314,7 @@ class Exchanges:
         try:
             for due in self._run(exchange, is_gossip=True):
                 self._await_delay(exchange, due)
-        except (transport.CallError, ExchangeAbortedError, StorageError):
+        except transport.CallError, ExchangeAbortedError, StorageError:
             self._end_gossip(exchange, has_failed=True)
         except Exception as error:
             with self._wake:

@@ -313,7 +313,7 @@ def _is_master(pid: int, argv: list[str], fork_servers: set[int], tool_names: Co
         if os.path.samestat(found, os.stat(DAADKVS)):
             return argv[argv.index(script) + 1 :][:1] not in ([name] for name in tool_names)
         return os.path.samestat(found, os.stat(MASTER))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

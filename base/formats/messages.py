@@ -29,7 +29,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
-from typing import Any, Literal, NamedTuple, NewType, TypeVar
+from typing import Any, Literal, NamedTuple, NewType
 
 import msgpack
 
@@ -425,8 +425,6 @@ class SessionState(NamedTuple):
 
 # -- a store in chunks -------------------------------------------------------------------------------------
 
-_W = TypeVar("_W", Write, BriefWrite)
-
 
 def timestamped_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
     """Yield packed lists of `(key, value, timestamp)`."""
@@ -451,9 +449,9 @@ def unpack_brief(chunk: bytes) -> list[BriefWrite]:
     return [BriefWrite(key, value, size, Version(*version)) for key, value, size, version in rows]
 
 
-def shown_once(writes: Iterable[_W]) -> list[_W]:
+def shown_once[W: (Write, BriefWrite)](writes: Iterable[W]) -> list[W]:
     """Return these writes without the second copy of any put that two servers have stored during a fail-over."""
-    first: dict[tuple[bytes, bytes, int], _W] = {}
+    first: dict[tuple[bytes, bytes, int], W] = {}
     for write in writes:
         first.setdefault((write.key, write.value, write.version.timestamp), write)
     return list(first.values())

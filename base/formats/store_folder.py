@@ -136,7 +136,7 @@ def largest_timestamp(stores: Path) -> tuple[int, list[str]]:
                 largest = max(largest, timestamp)
                 if covers_older_files:
                     break
-        except (OSError, StorageError, ValueError, TypeError):
+        except OSError, StorageError, ValueError, TypeError:
             unreadable.append(escape_surrogates(str(path)))
     return largest, unreadable
 

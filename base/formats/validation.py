@@ -6,8 +6,8 @@ import inspect
 from collections.abc import Callable, Sequence
 from functools import reduce, wraps
 from operator import call
-from types import GenericAlias, NoneType, UnionType
-from typing import Any, Literal, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
+from types import GenericAlias, NoneType
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 import msgpack
 
@@ -19,8 +19,6 @@ MAX_SECONDS = 1e6
 Check = Callable[[Any], bool]
 """A predicate that accepts decoded values of the expected type."""
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
 _REJECTED = "The input was rejected."
 
@@ -32,11 +30,11 @@ def rejection(error: Exception) -> Exception:
     return error
 
 
-def decoder(decode: Callable[_P, _T]) -> Callable[_P, _T]:
+def decoder[**P, T](decode: Callable[P, T]) -> Callable[P, T]:
     """Make every ValueError or TypeError of a function a `rejection`."""
 
     @wraps(decode)
-    def marked(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def marked(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return decode(*args, **kwargs)
         except (ValueError, TypeError) as error:
@@ -74,7 +72,7 @@ def checker(hint: Any) -> Check:
     if origin is Literal:
         return lambda value: type(value) is str and value in parts
     checks = [checker(part) for part in parts if part is not ...]
-    if origin in (Union, UnionType):
+    if origin is Union:
         return reduce(_either, checks)
     if origin is dict:
         key, item = checks

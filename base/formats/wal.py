@@ -343,7 +343,7 @@ class Scan:
         """Return the index and the timestamp of the last 'T' record, or None if there is none."""
         for index, record in reversed(list(enumerate(self.records))):
             if record.kind == RecordKind.TIMESTAMP:
-                return index, *_TIMESTAMP.unpack(self._body(record))
+                return index, _TIMESTAMP.unpack(self._body(record))[0]
         return None
 
     def final_batch_offset(self, batches: Collection[int]) -> int | None:

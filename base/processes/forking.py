@@ -72,7 +72,7 @@ def fork(
         _detach(name, run_directory, keep, new_session)
         main()
         status = 0
-    except (KeyboardInterrupt, SystemExit):
+    except KeyboardInterrupt, SystemExit:
         pass
     except BaseException as error:
         debugging.report_bug(error)

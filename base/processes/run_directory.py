@@ -280,5 +280,5 @@ def _parse_agent(value: str) -> Agent | None:
     try:
         host, ip, port, host_timeout = json.loads(value)
         return Agent(str(host), str(ip), int(port), float(host_timeout))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None

@@ -200,7 +200,7 @@ def exit_signal(remote: transport.Remote, pid: int) -> int:
     """Ask a `ForkService` which signal has killed its child. Return 0 if none has, or the service doesn't answer."""
     try:
         return remote.call(Call(_FORK_SERVICE.exposed_exit_signal, pid), PROBE_SECONDS)
-    except (transport.CallError, transport.CallInterruptedError):
+    except transport.CallError, transport.CallInterruptedError:
         return 0
 
 

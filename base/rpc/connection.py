@@ -94,7 +94,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         self._recvlock.acquire()  # `_dispatch` releases it
         try:
             self._dispatch(data)
-        except (EOFError, MemoryError):
+        except EOFError, MemoryError:
             raise
         except Exception as error:  # RPyC's decoder raises many kinds
             raise ProtocolError(str(error)) from error

@@ -24,13 +24,10 @@ Processes on other machines can't be sampled, so each step without an answer cos
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from base.diagnostics import debugging
 from base.system import process_table
 from base.system.deadline import TimeBudget
-
-T = TypeVar("T")
 
 Awaited = Callable[[], Iterable[int]]
 """Returns the ids of the processes on this machine that an answer depends on."""
@@ -47,7 +44,7 @@ class FairDeadline(TimeBudget):
         self._awaited = awaited
         self._cpu_seconds: dict[int, float] = {}  # the latest sample, by process id
 
-    def wait(self, attempt: Callable[[float], T]) -> T:
+    def wait[T](self, attempt: Callable[[float], T]) -> T:
         while True:
             step = self.next_step
             result = attempt(step)

@@ -8,23 +8,20 @@ method. At run time its attributes are only names, and the caller doesn't load t
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Self
 
 if TYPE_CHECKING:
     from client import Client
     from server import Server
     from watchdog import Watchdog
 
-_Args = TypeVarTuple("_Args")
-_R_co = TypeVar("_R_co", covariant=True)
 
-
-class Call(tuple[Any, ...], Generic[_R_co]):
+class Call[R](tuple[Any, ...]):
     """A call that has not been sent: the method's name without `exposed_`, and then the arguments."""
 
     __slots__ = ()
 
-    def __new__(cls, method: Callable[[*_Args], _R_co], /, *args: *_Args) -> Self:
+    def __new__[*Args](cls, method: Callable[[*Args], R], /, *args: *Args) -> Self:
         """Describe a call of a stub's *method*. Only positional arguments can be sent."""
         items: tuple[Any, ...] = (method, *args)
         return tuple.__new__(cls, items)

@@ -235,9 +235,9 @@ class TlsListener(Listener):
         """Advance a handshake and return whether it is complete. A failed one is dropped."""
         try:
             self._handshakes[descriptor].sock.do_handshake()
-        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return False  # our writes always fit in a new connection's buffer, so we only poll for reading
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self._drop(descriptor)
             return False
         return True

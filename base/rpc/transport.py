@@ -19,7 +19,7 @@ import socket
 import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from base.diagnostics import debugging, module_output, tracing
 from base.rpc.addresses import connect, peer_pids
@@ -116,7 +116,7 @@ def serve(sock: socket.socket, service: Service) -> None:
                 connection.receive(None)
         except MemoryError as error:
             close_with_reason(sock, error)
-        except (EOFError, OSError, ProtocolError):
+        except EOFError, OSError, ProtocolError:
             pass  # the connection was closed, or the peer doesn't speak RPyC
         except Exception as error:
             debugging.report_bug(error)
@@ -143,10 +143,7 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
 # -- calling -----------------------------------------------------------------------------------------------
 
 
-_R = TypeVar("_R")
-
-
-class Pending(Generic[_R]):
+class Pending[R]:
     """A call in flight."""
 
     def __init__(self, remote: Remote, reply: ResultSlot, name: str, traced: bool) -> None:
@@ -157,7 +154,7 @@ class Pending(Generic[_R]):
         self.stamp: tracing.Stamp | None = None
         """The stamp that came with the answer, in a traced run."""
 
-    def wait(self, timeout: float | TimeBudget | None = None) -> _R:
+    def wait(self, timeout: float | TimeBudget | None = None) -> R:
         """Wait for the answer, by default for the connection's timeout. Raises CallError, CallInterruptedError.
 
         After a timeout or an interrupt, the caller may wait again.
@@ -166,12 +163,12 @@ class Pending(Generic[_R]):
         self.arrived()
         return answer
 
-    def receive(self, timeout: float | TimeBudget | None = None) -> _R:
+    def receive(self, timeout: float | TimeBudget | None = None) -> R:
         """Wait like `wait`, but leave it to the caller to call `arrived` after a simulated delay."""
         if not isinstance(timeout, TimeBudget):
             timeout = self.remote.new_deadline(timeout)
         reply = self.remote.wait_for(self._reply, timeout)
-        answer: _R
+        answer: R
         self.stamp, answer = reply if self._traced else (None, reply)
         return answer
 
@@ -220,11 +217,11 @@ class Remote:
         """Return a deadline for the peer, by default with the connection's timeout."""
         return CallDeadline(self.timeout if seconds is None else seconds, self.awaited)
 
-    def call(self, call: Call[_R], timeout: float | None = None) -> _R:
+    def call[R](self, call: Call[R], timeout: float | None = None) -> R:
         """Send a call, and wait for the answer as `Pending.wait` does."""
         return self.send(call).wait(timeout)
 
-    def send(self, call: Call[_R], stamp: tracing.Stamp | None = None) -> Pending[_R]:
+    def send[R](self, call: Call[R], stamp: tracing.Stamp | None = None) -> Pending[R]:
         """Send a call without waiting for its answer. Blocks only if the socket's buffer is full. Raises CallError.
 
         *stamp* is the trace stamp of a call that started earlier and was delayed.

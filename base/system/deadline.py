@@ -12,9 +12,6 @@ from __future__ import annotations
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 STEPS = 10
 """A timeout is divided into this many steps, within the following limits."""
@@ -36,7 +33,7 @@ class TimeBudget(ABC):
         return min(self._step, self.remaining)
 
     @abstractmethod
-    def wait(self, attempt: Callable[[float], T]) -> T:
+    def wait[T](self, attempt: Callable[[float], T]) -> T:
         """Call `attempt(seconds)` until its result is true or the budget is spent, and return the last result.
 
         *attempt* blocks for up to that many seconds, like `threading.Event.wait`. It is called at least once.
@@ -46,7 +43,7 @@ class TimeBudget(ABC):
 class Deadline(TimeBudget):
     """A timeout that counts elapsed time, except while this process is paused."""
 
-    def wait(self, attempt: Callable[[float], T]) -> T:
+    def wait[T](self, attempt: Callable[[float], T]) -> T:
         while True:
             step = self.next_step
             start = time.monotonic()
@@ -57,7 +54,7 @@ class Deadline(TimeBudget):
             if result or not step:
                 return result
 
-    def poll(self, condition: Callable[[], T], interval: float) -> T:
+    def poll[T](self, condition: Callable[[], T], interval: float) -> T:
         """Wait like `wait` for a condition that has no event, by testing it every *interval* seconds."""
 
         def attempt(seconds: float) -> T:

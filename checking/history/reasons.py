@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
 from checking.history.propagation import ContradictionError, KeyConstraints, KeyLog, Steps, UndecidedError
 from checking.history.search import solve
 from checking.history.timeline import FOREVER, LinkIntervals, Timeline
-
-T = TypeVar("T")
 
 MAX_STATES = 100_000
 """The number of states that the exhaustive search visits before it leaves a key undecided."""
@@ -153,7 +151,7 @@ def _only_cut(timeline: Timeline, cuts: set[int]) -> dict[int, dict[int, LinkInt
     return neighbours
 
 
-def _minimize(found: list[T], suffice: Callable[[list[T]], bool], tries: int = 500) -> list[T]:
+def _minimize[T](found: list[T], suffice: Callable[[list[T]], bool], tries: int = 500) -> list[T]:
     """Shrink a list by delta debugging, keeping *suffice* true. Stop after about *tries* attempts."""
     parts = 2
     while found and tries > 0:

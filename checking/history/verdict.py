@@ -116,7 +116,7 @@ def _parse(raw: bytes) -> Any:
 def _is_json(raw: bytes) -> bool:
     try:
         _parse(raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 
@@ -127,7 +127,7 @@ def _read_header(raw: bytes) -> Checker:
         if header["history"] == FORMAT:
             return Checker(header)
         version = show(repr(header["history"]))
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise UnknownVerdictError(_NO_HEADER) from None
     raise UnknownVerdictError(f"line 1: the history's format is {version}; this program reads format {FORMAT}")
 

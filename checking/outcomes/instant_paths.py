@@ -11,13 +11,10 @@ from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterator
 from operator import attrgetter
-from typing import Generic, TypeVar
 
 from checking.outcomes.knowledge import Chain, Knowledge, Projection, ScheduledExchange
 from checking.outcomes.network import Network
 from checking.outcomes.plan import GAP, Plan
-
-Result = TypeVar("Result")
 
 
 def between_commands(plan: Plan, time: int) -> int:
@@ -43,7 +40,7 @@ def serialize_times(exchanges: Chain) -> Chain:
     return tuple(serialized)
 
 
-class InstantPathFinder(Generic[Result]):
+class InstantPathFinder[Result]:
     """Like `PathFinder`, for instant exchanges. *exchanges* are those that the run has already."""
 
     def __init__(

@@ -22,11 +22,9 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import compress
 from operator import attrgetter
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from checking.outcomes.plan import GAP, Plan, Pull, Put, ReplicationStep, Stabilize
-
-T = TypeVar("T")
 
 _time, _number = attrgetter("time"), attrgetter("number")
 
@@ -251,7 +249,7 @@ class Projection:
         return puts & ~known
 
 
-def select(items: Iterable[T], puts: int) -> Iterator[T]:
+def select[T](items: Iterable[T], puts: int) -> Iterator[T]:
     """Given one item for each live put, yield those of a set of puts, oldest first."""
     return compress(items, f"{puts:b}".encode()[::-1].translate(_DIGIT_VALUES))
 

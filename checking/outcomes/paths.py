@@ -8,13 +8,11 @@ tries the others too. Paths are built backwards, from the server that needs the 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Knowledge, Projection, ScheduledExchange, after_newest
 from checking.outcomes.network import Network
 from checking.outcomes.plan import Interval
-
-Result = TypeVar("Result")
 
 
 class _Suffix(NamedTuple):
@@ -36,7 +34,7 @@ class _Suffix(NamedTuple):
         return (exchange, following, *self.exchanges[1:])
 
 
-class PathFinder(Generic[Result]):
+class PathFinder[Result]:
     """Finds the gossip paths by which some of a set of puts can reach a server."""
 
     def __init__(

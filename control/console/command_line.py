@@ -8,7 +8,7 @@ import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from base.formats.limits import (
     SAFE_HOST_TIMEOUT_SECONDS,
@@ -21,8 +21,6 @@ from control.language import grammar
 from control.language.examples import script_path
 from control.settings import ENGINE, Arguments
 from node.protocol.shaping import Shape, loss_of, time_of
-
-Value = TypeVar("Value")
 
 LONG_DASHES = tuple("‐‑‒–—―−")
 
@@ -58,7 +56,7 @@ def _number(text: str) -> int:
     return int(text)
 
 
-def argument_type(convert: Callable[[str], Value]) -> Callable[[str], Value]:
+def argument_type[Value](convert: Callable[[str], Value]) -> Callable[[str], Value]:
     """Turn a function into an argparse type that reports the message of its ValueError."""
 
     def checked(text: str) -> Value:

@@ -281,7 +281,7 @@ def _parse_json(line: bytes) -> Command | Inspection:
         fields = json.loads(to_text(line))
     except json.JSONDecodeError as error:
         raise CommandError(f"invalid JSON: {error.msg}: column {error.colno}") from None
-    except (ValueError, RecursionError, MemoryError):
+    except ValueError, RecursionError, MemoryError:
         raise CommandError("invalid JSON: too large or too deeply nested") from None
     if not isinstance(fields.get("f"), str):
         raise CommandError('a JSON command needs the name of the command in "f"')

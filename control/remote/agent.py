@@ -229,7 +229,7 @@ def _ssh_server_ip() -> str:
     """Return the address at which ssh reached this host. Raises OSError."""
     try:
         _client_ip, _client_port, server_ip, _server_port = os.environ["SSH_CONNECTION"].split()
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise OSError("its address is unknown, because its login did not set SSH_CONNECTION") from None
     return server_ip
 
@@ -284,7 +284,7 @@ class _Agent:
             self._serve()
             if not self._service.ended:  # the children don't know that the run is over
                 timeout = 0.0
-        except (EOFError, OSError):
+        except EOFError, OSError:
             pass
         finally:
             self._stop_children(timeout)

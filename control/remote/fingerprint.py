@@ -63,5 +63,5 @@ def _read(path: Path) -> str:
     try:
         with open(open_file(path, os.O_RDONLY), encoding="ascii") as file:
             return file.read(100).strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""

@@ -142,7 +142,7 @@ class RemoteHost:
         """Return why this host can't connect to *address*, or "" if it can or its agent doesn't answer."""
         try:
             return self._agent.call(Call(_AGENT.exposed_try_connect, address, PROBE_SECONDS), timeout=2 * PROBE_SECONDS)
-        except (transport.CallError, transport.CallInterruptedError):
+        except transport.CallError, transport.CallInterruptedError:
             return ""
 
     # -- processes and stores --------------------------------------------------------------------------------

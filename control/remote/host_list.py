@@ -8,18 +8,15 @@ import re
 from collections.abc import Callable, Iterable
 from itertools import product
 from pathlib import Path
-from typing import TypeVar
 
 from base.system.display import shown
 from base.system.text import NotTextError, clean
-
-T = TypeVar("T")
 
 MAX_HOSTS = 10_000
 MAX_FILE_BYTES = 1 << 20
 
 
-def _parse_file(path: str | Path, parse: Callable[[str], T]) -> T:
+def _parse_file[T](path: str | Path, parse: Callable[[str], T]) -> T:
     """Read and parse a text file or pipe. Raises ValueError with the path in the message."""
     try:
         with open(path, "rb") as file:

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future, wait
 from functools import partial
 from ipaddress import ip_address
-from typing import TypeVar
 
 from base.diagnostics import tracing
 from base.processes.run_directory import Agent, RunDirectory, checkout_hash
@@ -23,8 +22,6 @@ from control.remote.host import RemoteHost
 from control.remote.host_list import natural_key
 from control.remote.ssh_hosts import SshHosts
 from control.settings import Engine, Settings
-
-T = TypeVar("T")
 
 BACKEND_SECONDS = 25.0
 """How long a backend may take to list its hosts or to kill agents."""
@@ -101,7 +98,7 @@ class HostPool:
 
     # -- starting ------------------------------------------------------------------------------------------
 
-    def _ask_backend(self, query: Callable[[], T]) -> T:
+    def _ask_backend[T](self, query: Callable[[], T]) -> T:
         (future,) = _in_parallel([query], BACKEND_SECONDS)
         if not future.done():
             raise EngineError(f"{self._engine.scheduler}: it does not answer")
@@ -198,7 +195,7 @@ def _open_backend(engine: Engine) -> Backend:
     return DaskCluster(engine)
 
 
-def _in_parallel(calls: Iterable[Callable[[], T]], timeout: float) -> list[Future[T]]:
+def _in_parallel[T](calls: Iterable[Callable[[], T]], timeout: float) -> list[Future[T]]:
     """Run blocking calls concurrently and wait up to *timeout* seconds for them. Raises CallInterruptedError.
 
     The threads are daemons, unlike an executor's, so an abandoned call doesn't delay the master's exit.

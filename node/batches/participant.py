@@ -71,7 +71,7 @@ class BatchParticipant:
             self._peer.prepare_batch(batch)
         except UncertainAppendError:
             raise  # the master then kills this server, and removes the batch from its log
-        except (StorageError, LatePutError):
+        except StorageError, LatePutError:
             batch.close()
         if batch.is_logged:
             self._after_append()

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cache
+from itertools import batched
 from typing import Protocol
 
 from base.formats.messages import unpack_context
@@ -124,5 +125,4 @@ def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dic
 
 def split_step(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
     """Divide a step into steps of at most `MAX_PARALLEL_PULLS` servers."""
-    pulls = [*step.items()]
-    return [dict(pulls[start : start + MAX_PARALLEL_PULLS]) for start in range(0, len(pulls), MAX_PARALLEL_PULLS)]
+    return [dict(pulls) for pulls in batched(step.items(), MAX_PARALLEL_PULLS, strict=False)]

@@ -60,7 +60,7 @@ def _two_hops() -> Iterator[socket.socket]:
                     for key, value in cast(list[list[bytes]], _receive(last)):
                         store[key] = value
                     _send(last, True)
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             pass  # the measurement is over
         except Exception:
             traceback.print_exc()

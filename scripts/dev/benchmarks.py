@@ -403,7 +403,7 @@ def many() -> list[Row]:
         for number in range(SCRIPTS):
             Path(folder, f"{number:03}.txt").write_text(_short_script(rng))
         for name, options in (("many", ()), ("grade", ("--master", str(ROOT / "master.py")))):
-            command = [sys.executable, ROOT / "scripts" / f"{name}.py", folder, *options]
+            command = [sys.executable, f"{ROOT}/scripts/{name}.py", folder, *options]
             start = time.perf_counter()
             subprocess.run(command, capture_output=True, check=True)
             thousand = (time.perf_counter() - start) * 1000 / SCRIPTS

@@ -6,6 +6,7 @@ import resource
 import subprocess
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import batched
 from pathlib import Path
 from typing import NamedTuple
 
@@ -139,7 +140,7 @@ def _conflicts() -> dict[str, Workload]:
     def rounds(servers: int, keys: int, size: int, count: int) -> str:
         """Let each server's client put each key in turn, with a stabilize after each round of *size* puts."""
         lines = [f"put {1000 + n % servers} k{n // servers % keys} {n:016}\n" for n in range(size * count)]
-        return "".join("".join(lines[start : start + size]) + "stabilize\n" for start in range(0, len(lines), size))
+        return "".join("".join(part) + "stabilize\n" for part in batched(lines, size, strict=True))
 
     five, fifty, large = (cluster(size, size, first=1000) for size in (5, 50, 200))
     shared = rounds(200, 1, 200, 1)

@@ -11,15 +11,12 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from scripts.dev.driver import ROOT, MasterProcess, wait_until
 from scripts.dev.measure import Row, alternate, cluster, prints, puts, restart_script, run_script, timed_master
 
-T = TypeVar("T")
 
-
-def _ratio(name: str, measure: Callable[[T], float], workload: T, baseline: T, goal: float, times: int = 3) -> Row:
+def _ratio[T](name: str, measure: Callable[[T], float], workload: T, baseline: T, goal: float, times: int = 3) -> Row:
     slow, fast, ratio = alternate(lambda: measure(workload), lambda: measure(baseline), times)
     return Row(name, f"{slow:.2f} s", f"{fast:.2f} s", ratio, "×", goal)
 

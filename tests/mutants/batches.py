@@ -149,8 +149,8 @@ MUTANTS = [
     Mutant(
         "a failed truncation is ignored",
         "storage.py",
-        "                log.sync()\n        except (StorageError, OSError):\n",
-        "                log.sync()\n        except (StorageError, OSError):\n            return\n",
+        "                log.sync()\n        except StorageError, OSError:\n",
+        "                log.sync()\n        except StorageError, OSError:\n            return\n",
         violates("which nobody has written"),
     ),
     Mutant(

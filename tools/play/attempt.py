@@ -65,7 +65,7 @@ class ClusterState:
         """Return the state after a change."""
         links = self.links | change.get("servers", {})
         held = held_versions(change)
-        stores = self.stores | {server: {} for server in change.get("whole", ())}
+        stores = {**self.stores, **{server: {} for server in change.get("whole", ())}}
         stores |= {server: {**stores.get(server, {})} for server in {server for server, _ in held}}  # copy on write
         for (server, key), versions in held.items():
             stores[server][key] = versions

@@ -57,7 +57,7 @@ def _entries(history: Path) -> dict[int, dict[str, Any]]:
         for line, raw in enumerate(lines_of(file), 1):
             try:
                 entry = json.loads(raw)
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 continue
             if isinstance(entry, dict) and {"f", "type", "process", "value"} <= entry.keys():
                 entries[line] = entry

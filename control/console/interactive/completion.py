@@ -72,7 +72,7 @@ def matching_files(typed: str) -> list[str]:
         directory = os.path.expanduser(folder + "/" if "/" in typed else ".")
         with os.scandir(directory) as entries:
             names = [entry.name + "/" * entry.is_dir() for entry in entries if entry.name.startswith(prefix)]
-    except (OSError, ValueError):  # ValueError is for a null character
+    except OSError, ValueError:  # ValueError is for a null character
         return []
     visible = [name for name in names if prefix or not name.startswith(".")]
     return [typed[: len(typed) - len(prefix)] + name for name in sorted(visible)[:MAX_FILES]]

@@ -130,7 +130,7 @@ class WaitIndicator:
             self._thread = threading.Thread(target=self._watch, daemon=True)
             try:
                 self._thread.start()
-            except (RuntimeError, MemoryError):  # without a thread, the command runs without an indicator
+            except RuntimeError, MemoryError:  # without a thread, the command runs without an indicator
                 self._thread = None
                 return
         with self._condition:

@@ -13,7 +13,7 @@ class Register:
     def knows(self, dot: Dot) -> bool:
         return self.context.get(dot[0], 0) >= dot[1]
 
-    def absorb(self, other: "Register") -> None:
+    def absorb(self, other: Register) -> None:
         kept = {dot: value for dot, value in self.values.items() if dot in other.values or not other.knows(dot)}
         self.values = kept | {dot: value for dot, value in other.values.items() if not self.knows(dot)}
         for server, count in other.context.items():

@@ -25,7 +25,7 @@ class Replica:
         if write.key not in self.table or write[:2] > self.table[write.key][:2]:
             self.table[write.key] = write
 
-    def pull(self, source: "Replica") -> bool:
+    def pull(self, source: Replica) -> bool:
         missing = [write for write in source.log if write.number > self.vector[write.origin]]
         for write in missing:
             self.append(write)

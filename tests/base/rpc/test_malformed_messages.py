@@ -189,7 +189,7 @@ def test_connect_waits_for_full_backlog(socket_folder: Path) -> None:
             queued.append(sock)
             try:
                 sock.connect(path)
-            except (BlockingIOError, ConnectionRefusedError):  # Linux, macOS
+            except BlockingIOError, ConnectionRefusedError:  # Linux, macOS
                 break
         reached: list[transport.Remote] = []
         caller = threading.Thread(target=lambda: reached.append(transport.Remote(address, LIMIT_SECONDS)))

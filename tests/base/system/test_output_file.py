@@ -79,7 +79,7 @@ def test_access_control_list_is_kept(file: Path, has_own: bool) -> None:
         os.setxattr(file.parent, "system.posix_acl_default", acl(4321))
         if has_own:
             os.setxattr(file, "system.posix_acl_access", acl(1234))
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         pytest.skip("not applicable: this file system has no access control lists of Linux")
     before = {name: os.getxattr(file, name) for name in os.listxattr(file)}
     write_file(file, b"new")

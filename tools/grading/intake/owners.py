@@ -21,15 +21,13 @@ import re
 import unicodedata
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from base.system.display import listed
 from tools.grading.intake.archives import stem
 from tools.grading.intake.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_names
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
 from tools.grading.intake.submissions import Submission
-
-T = TypeVar("T")
 
 NO_SUBMISSION = "No submission"
 """Moodle's status for a student who has handed in nothing."""
@@ -215,7 +213,7 @@ def _composed(name: str) -> str:
     return unicodedata.normalize("NFC", name).strip()
 
 
-def _index(items: Iterable[T], keys: Callable[[T], Iterable[str]]) -> defaultdict[str, list[T]]:
+def _index[T](items: Iterable[T], keys: Callable[[T], Iterable[str]]) -> defaultdict[str, list[T]]:
     index = defaultdict(list)
     for item in items:
         for key in {*keys(item)} - {""}:

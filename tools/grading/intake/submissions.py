@@ -14,7 +14,6 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from glob import glob
 from pathlib import Path
-from typing import TypeVar
 
 from base.environment import ROOT
 from base.system.display import listed
@@ -38,8 +37,6 @@ from tools.grading.running.hints import noexec_problem
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
 from tools.grading.running.workspace import Job
-
-T = TypeVar("T")
 
 _SOURCE = re.compile(r"[\w./+@~-]+\.(py|pyz|jar|java|js|mjs|cjs|ts|rb|pl|php|lua|sh)")
 """An argument that names the file for an interpreter to run."""
@@ -232,7 +229,7 @@ def _python_files(submission: Submission) -> list[Path]:
     return [Path(path) for path, _ in paths if path.endswith(".py") and os.path.isfile(path)]
 
 
-def _attempt(step: Callable[[Submission, T], Submission], submission: Submission, argument: T) -> Submission:
+def _attempt[T](step: Callable[[Submission, T], Submission], submission: Submission, argument: T) -> Submission:
     if submission.problem:
         return submission
     try:

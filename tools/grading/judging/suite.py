@@ -135,7 +135,7 @@ def _has_commands(path: Path) -> bool:
     """Check whether a file contains a command. An unreadable file counts as a script, so its error is reported."""
     try:
         lines = _read_lines(path)
-    except (OSError, NotTextError):
+    except OSError, NotTextError:
         return True
     for line in lines:
         try:

@@ -9,14 +9,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
-from typing import TypeVar
 
 from base.system.display import capital, listed
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer, Checkpoint
 from tools.grading.judging.guarantees import ERR_KEY, Access, Kind, RunViolation
-
-_Item = TypeVar("_Item")
 
 _OF_STORED_WRITES = Kind.CONVERGENCE, Kind.RETENTION, Kind.DURABILITY
 
@@ -129,9 +126,9 @@ def _supporting_commands(case: Case, witness: list[Access]) -> list[int]:
     return puts + _minimal(stabilizes, lambda some: bool(first_violation(case, witness, {*stabilizes} - {*some})))
 
 
-def _minimal(items: list[_Item], suffices: Callable[[list[_Item]], bool]) -> list[_Item]:
+def _minimal[Item](items: list[Item], suffices: Callable[[list[Item]], bool]) -> list[Item]:
     """Return a minimal subset that suffices, given that all items together do. Earlier items are preferred."""
-    needed: list[_Item] = []
+    needed: list[Item] = []
     while items and not suffices(needed):
         # The shortest prefix that suffices can't do without its last item.
         index = bisect_left(range(len(items) - 1), True, key=lambda last: suffices(needed + items[: last + 1]))

@@ -58,7 +58,7 @@ def reference_timeline(case: Case) -> RunTimeline | None:
                 check=False,
             )
             return build_timeline(read_run(trace))
-    except (TraceError, OSError, subprocess.TimeoutExpired):
+    except TraceError, OSError, subprocess.TimeoutExpired:
         return None
 
 

@@ -11,7 +11,6 @@ from dataclasses import is_dataclass
 from enum import Enum
 from functools import cache
 from pathlib import Path
-from types import UnionType
 from typing import Any, Union, get_args, get_origin, get_type_hints
 
 from base.system.text import from_text, to_text
@@ -43,7 +42,7 @@ def from_json(kind: Any, data: Any, folder: Path) -> Any:
     if type(data) is kind or (kind is float and type(data) is int):
         return data
     origin, arguments = get_origin(kind), get_args(kind)
-    if origin in (Union, UnionType):  # only `X | None`
+    if origin is Union:  # only `X | None`
         return None if data is None else from_json(arguments[0], data, folder)
     if origin is tuple and type(data) is list:
         kinds = arguments[:1] * len(data) if arguments[-1] is ... else arguments

@@ -201,7 +201,7 @@ class Workers:
             if (tag := os.read(fd, 1)) in (_QUIET, _ACTIVE):  # The stream's buffer would hide the next one from poll.
                 return tag == _QUIET
             result: RunResult = pickle.load(self._workers[fd].stream)
-        except (EOFError, OSError, pickle.UnpicklingError):  # The worker has died.
+        except EOFError, OSError, pickle.UnpicklingError:  # The worker has died.
             return RunResult(b"", b"", "lost", max(0, self._reap(fd)))
         return result
 

@@ -131,7 +131,7 @@ def test_witness_has_an_answer_that_the_bug_changed(bug: type[Plain], dense: int
     for case in guarantee_tests(dense, bug.__name__):
         try:
             answers = answers_of(bug(), case)
-        except (KeyError, IndexError, ValueError):  # Some bugs are crashes.
+        except KeyError, IndexError, ValueError:  # Some bugs are crashes.
             continue
         if witness := checked_witness(case, answers):
             assert witness.line, (case.name, witness)
