@@ -51,7 +51,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         "--jobs",
         metavar="N",
         type=at_least(1),
-        default=os.cpu_count() or 1,
+        default=os.process_cpu_count() or 1,
         help="number of parallel runs (default: one per core)",
     )
     parser.add_argument(

@@ -145,7 +145,11 @@ def main() -> int:
         "--seed", type=at_least(0), metavar="N", help=f"run only this seed's {SCHEDULES_PER_SEED} schedules"
     )
     schedules.add_argument(
-        "--jobs", type=at_least(1), default=os.cpu_count(), metavar="N", help="worker processes (default: %(default)s)"
+        "--jobs",
+        type=at_least(1),
+        default=os.process_cpu_count(),
+        metavar="N",
+        help="worker processes (default: %(default)s)",
     )
     schedules.add_argument("--no-shrink", action="store_true", help="do not minimize a failing schedule")
     schedules.add_argument("--replay", type=Path, metavar="FILE", help="run the schedule in FILE, one step per line")

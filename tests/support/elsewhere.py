@@ -74,6 +74,7 @@ def remove_linux_apis() -> None:
     for module, names in LINUX_ONLY.items():
         for name in names:
             vars(module).pop(name, None)
+    os.process_cpu_count = os.cpu_count  # as Python defines it without sched_getaffinity
 
 
 def imitate_macos() -> None:

@@ -21,7 +21,7 @@ SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("[!.]*.txt"))
 
 def test_random_schedules(request: pytest.FixtureRequest) -> None:
     seeds = request.config.getoption("--schedules") // SCHEDULES_PER_SEED
-    failure = check_seeds(range(seeds if request.config.option.all else 1), os.cpu_count() or 1)
+    failure = check_seeds(range(seeds if request.config.option.all else 1), os.process_cpu_count() or 1)
     assert failure is None, failure
 
 

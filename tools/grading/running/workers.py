@@ -100,7 +100,7 @@ class Workers:
         self.user = user
         self.folder = Path()
         """A private temporary folder. It is removed with the workers, even if the grader is killed."""
-        self.jobs = number or os.cpu_count() or 1
+        self.jobs = number or os.process_cpu_count() or 1
         """How many programs run at a time. Our own master opens no port, so this doesn't limit `warm` jobs."""
         self._number = self.jobs
         self._is_automatic = number is None

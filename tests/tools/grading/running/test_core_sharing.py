@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import sys
+
 import pytest
 from support.grades import require_namespaces
 
@@ -89,3 +92,14 @@ def test_hanging_runs_are_overtaken() -> None:
     with Workers(2) as workers:
         first, _ = next(workers.run([job("sleep 3600", 3600), job("sleep 3600", 3600), job("true")]))
     assert first.token == "true"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable: only Linux confines a process to some cores")
+def test_default_jobs_count_only_allowed_cores() -> None:
+    """Under taskset or Slurm, a job for each of the machine's cores would make correct programs time out."""
+    allowed = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(allowed)})
+    try:
+        assert Workers(None).jobs == 1
+    finally:
+        os.sched_setaffinity(0, allowed)
