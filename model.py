@@ -42,8 +42,6 @@ The write-ahead log is a sequence of the same deltas. Recovery applies them as i
 deltas change the replica's vector clock, and both are logged, so a restart restores it exactly.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

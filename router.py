@@ -56,8 +56,6 @@ Copies may be stale, and their overlays may disagree. node/protocol/gossip.py ha
 anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 from itertools import takewhile
 from typing import NamedTuple

@@ -91,8 +91,6 @@ other file for the next start to check. If such a file has a name that the next 
 like any other, and the current log continues. Ownership is by name, so this doesn't make changes during a run safe.
 """
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

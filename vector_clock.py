@@ -48,8 +48,6 @@ A replica may therefore merge a peer's context into its own only after it has re
 replica's vector clock has no such invariant: it may count writes that the replica has heard of but does not hold.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The master's calls to clients."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from base.diagnostics import tracing

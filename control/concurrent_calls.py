@@ -1,7 +1,5 @@
 """Calls to many processes at once: send them all, and then wait for the answers."""
 
-from __future__ import annotations
-
 import selectors
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

@@ -25,8 +25,6 @@ tell what has been issued already, and two runs may start from identical files.
   makes incarnations unique. The last offset only keeps them in the order of their starts, for display.
 """
 
-from __future__ import annotations
-
 import errno
 import glob
 import os

@@ -8,8 +8,6 @@ JSON has no byte strings, so keys and values are decoded as UTF-8 with Python's 
 lossless and keeps text readable. The file itself is ASCII.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

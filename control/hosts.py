@@ -4,8 +4,6 @@ Process ids and file paths only have a meaning on one machine, so everything tha
 control/remote/ implements the same interface over ssh and Dask.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol

@@ -6,8 +6,6 @@ this must also hold across runs, so the clock saves an upper bound to disk befor
 master starts above it. The bound is reserved well ahead and rarely needs rewriting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 RESERVE_AHEAD = 10_000_000

@@ -1,7 +1,5 @@
 """Queries for `status`, `versions`, `why` and snapshots. They change no store, and kill nobody for being slow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from base.formats.limits import MAX_VALUE, PROBE_SECONDS

@@ -5,8 +5,6 @@ are compared by identity, so that links and redirections count. Devices and pipe
 An output that the user didn't name replaces only our own (own_outputs.py).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

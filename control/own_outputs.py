@@ -6,8 +6,6 @@ An entry is appended before its file is written, and the entry of the earlier fi
 the file that is there has an entry. The next run that writes to the folder drops the obsolete ones.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

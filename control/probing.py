@@ -1,7 +1,5 @@
 """The master's calls for a probe (base/rpc/probe.py). control/supervisor.py judges the results."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing, suppress
 from typing import NamedTuple

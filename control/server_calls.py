@@ -4,8 +4,6 @@ The calls of stabilize are in stabilize.py, and those that start and kill a serv
 supervisor.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from base.rpc.stubs import SERVER, Call

@@ -1,7 +1,5 @@
 """The options of a run, their defaults, and the settings derived from them."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ fields (see base/diagnostics/tracing.py); releases up to 0.3.0 had them only ins
 both forms, so that the tools never parse text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple

@@ -11,8 +11,6 @@ and blocks on it (`run_to_completion`). After Ctrl-C at the prompt, it thus keep
 master sends it another command.
 """
 
-from __future__ import annotations
-
 import select
 import time
 from collections.abc import Callable, Collection, Generator, Iterator

@@ -17,8 +17,6 @@ and then applied under it in one step: no get sees part of an answer. Answers ar
 make the others' work outdated.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

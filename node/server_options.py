@@ -1,7 +1,5 @@
 """The configuration that the master sends to a watchdog for its server."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from base.formats import validation

@@ -1,7 +1,5 @@
 """The trace events of servers and clients (base/diagnostics/tracing.py). Without a trace, these do nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

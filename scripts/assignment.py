@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Write a ready-made assignment: a handout, and a test suite for `grade` and `autograder`."""
 
-from __future__ import annotations
-
 import os
 import sys
 

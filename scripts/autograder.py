@@ -7,8 +7,6 @@ The allowed outputs are computed now, so on Gradescope the zip file needs only P
 if necessary. docs/gradescope.md describes how to use it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -22,8 +22,6 @@ median ratio of 15 pairs of runs, or of 3 pairs if a run takes 6 s or more. For 
 the peak resident sizes of the master, the servers and the clients, so a shared page counts several times.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -4,8 +4,6 @@
 Needs MkDocs (`make book` installs it). Exits with status 1 if a link or anchor is broken.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -12,8 +12,6 @@ guarantee may have been violated. Only processes that were killed or frozen may 
 and continue from its data directory. At the end no process or file may be left.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

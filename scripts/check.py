@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """The `check` subcommand: checks a recorded history against the consistency guarantees (see docs/history.md)."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -4,8 +4,6 @@ scripts/cleanup.sh             all runs
 scripts/cleanup.sh --orphans   only runs whose master is gone
 """
 
-from __future__ import annotations
-
 import signal
 
 if __name__ == "__main__":

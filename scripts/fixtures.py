@@ -3,8 +3,6 @@
 An installation registers it automatically. With a checkout, put `pytest_plugins = ["scripts.fixtures"]` in conftest.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

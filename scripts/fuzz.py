@@ -8,8 +8,6 @@
 If the two disagree, it prints the shrunk input and exits with status 1.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

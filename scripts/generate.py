@@ -11,8 +11,6 @@
 The script runs without errors. The same options and seed always give the same script.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

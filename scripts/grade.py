@@ -8,8 +8,6 @@
 docs/grading.md describes its use, and docs/writing-tests.md the tests, the scoring and the output formats.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

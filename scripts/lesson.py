@@ -9,8 +9,6 @@
 The output directory receives the script, its output, its history, its trace and report.html.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -5,8 +5,6 @@ scripts/lessons.py                 pages and diagrams
 scripts/lessons.py --no-pictures   pages only
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -8,8 +8,6 @@ Prints a table of memory, descriptors and threads over time. The key space is bo
 off, which lets scripts/dev/oracle.py predict each answer exactly.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -8,8 +8,6 @@
 Masters are forked to save start-up time (tools/cli/forked_masters.py). Each prints what `./master < SCRIPT` would.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -8,8 +8,6 @@ scripts/outcomes.py --script 2 SCRIPT          print the script with the lines t
 scripts/outcomes.py --json SCRIPT              as JSON (see docs/outcomes.md)
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

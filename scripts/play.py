@@ -5,8 +5,6 @@ scripts/play.py                 start a new script
 scripts/play.py 2-sessions      open a lesson, or your own script
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

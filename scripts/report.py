@@ -8,8 +8,6 @@ scripts/report.py DIR --svg diagram.svg         the space-time diagram
 scripts/report.py DIR --shiviz out.log          a log for ShiViz
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -14,8 +14,6 @@ The real code runs in one process, and a seed controls the network, the disks an
 failure to a minimal schedule, which is printed with its seed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

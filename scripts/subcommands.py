@@ -1,7 +1,5 @@
 """The `daadkvs` command: dispatch to a subcommand, or to the master if there is none."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -7,8 +7,6 @@
 docs/testing.md describes the search and the guarantees that are checked.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Command-line options, Hypothesis profiles and shared fixtures of the test suite."""
 
-from __future__ import annotations
-
 import faulthandler
 import fcntl
 import gc

@@ -1,7 +1,5 @@
 """Any bytes round-trip as keys and values: through gossip, recovery, histories, the checker and reports."""
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from pathlib import Path

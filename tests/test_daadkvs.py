@@ -1,7 +1,5 @@
 """The Python API: commands, answers, errors and recordings."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

@@ -1,7 +1,5 @@
 """A `Run` under threads, signals, forks and shutdown."""
 
-from __future__ import annotations
-
 import gc
 import os
 import random

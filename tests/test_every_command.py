@@ -3,8 +3,6 @@
 A command that the tools learn needs an entry in `EXAMPLES`. Each tool must then agree with the real run.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

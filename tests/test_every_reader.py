@@ -1,7 +1,5 @@
 """Every entry point that takes a script reads it as the master does, however it is spelled and saved."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """What pytest reports after a mistake in the store, a test or a pair, tried in a small copy of the suite."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

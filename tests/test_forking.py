@@ -1,7 +1,5 @@
 """A master that support/forking.py forks can stand in for one that is started as usual."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from pathlib import Path

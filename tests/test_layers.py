@@ -1,7 +1,5 @@
 """The layers of docs/architecture.md: imports run downwards only, without cycles, and as each package declares."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

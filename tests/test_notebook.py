@@ -3,8 +3,6 @@
 To update that output, run `pytest tests/test_notebook.py --rewrite` and review the diff.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

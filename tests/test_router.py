@@ -1,7 +1,5 @@
 """Graph algorithms checked against brute force, and membership tables against the true topology."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from itertools import combinations

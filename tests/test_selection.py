@@ -1,7 +1,5 @@
 """Which tests each way of calling pytest selects, tried with conftest.py in a small copy of the suite."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 Clocks are checked against plain dicts of counters, and contexts against plain sets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import permutations, product
 

@@ -1,7 +1,5 @@
 """`why` says only what happened, and says the same at the prompt, in `--json`, in `play` and in the report."""
 
-from __future__ import annotations
-
 import shutil
 from collections import defaultdict
 from pathlib import Path

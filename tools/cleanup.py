@@ -16,8 +16,6 @@ checked, and emptied through that descriptor. Only the empty directory is remove
 checked again just before it is killed.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

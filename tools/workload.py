@@ -3,8 +3,6 @@
 Every script runs without errors, and the same plan always gives the same script, also across releases.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable, Iterator

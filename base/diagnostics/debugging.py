@@ -11,8 +11,6 @@ The local processes of a run share two files in its directory, which an unmodifi
 Other debuggers can't take that lock. For them, DAADKVS_DEBUG=1 turns the timeouts of calls off for the whole run.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import io

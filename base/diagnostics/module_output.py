@@ -7,8 +7,6 @@ Other descriptors that are open by then belong to a host such as Jupyter, and be
 closed, the write-ahead log could reuse a number to which the host's logger still writes.
 """
 
-from __future__ import annotations
-
 import gc
 import io
 import os

@@ -3,8 +3,6 @@
 The product itself never prints this way, and nothing that is printed can mix with the answers on stdout.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import select

@@ -1,7 +1,5 @@
 """pdb on the user's terminal, for a process whose own standard streams lead elsewhere."""
 
-from __future__ import annotations
-
 import os
 import pdb
 import signal

@@ -74,8 +74,6 @@ even when a server starts. The oldest format stores the whole vector clock, {pro
 the number; `read` extracts the process's own entry.
 """
 
-from __future__ import annotations
-
 import heapq
 import os
 import re

@@ -4,8 +4,6 @@ Histories and traces store a `Cause` beside each error message, so messages can 
 stored only the message. `read_cause` handles both forms, and is the only code that interprets an error's wording.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple, get_args

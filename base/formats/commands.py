@@ -8,8 +8,6 @@ and so matches on `Command.standard_name`.
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple, TypeGuard, get_args
 
 StandardName = Literal[

@@ -19,8 +19,6 @@ include the write's own dot. They are replayed by timestamp, since neither their
 of those releases accepted late puts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 

@@ -24,8 +24,6 @@ msgpack and RPyC carry only numbers, strings, bytes, and sequences of them. The 
 these. Wire forms are stored in traces, so later releases must still be able to read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Shorten lists and data for a page, and say how much is left out. tools/report/page/omissions.js does so in pages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from base.system.display import counted, printable, shown

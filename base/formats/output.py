@@ -1,7 +1,5 @@
 """The lines that get and printStore print: `key:value`, `key:ERR_KEY` and `key:ERR_DEP`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import assert_never
 

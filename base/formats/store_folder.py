@@ -12,8 +12,6 @@ folder replaces that file, but leaves newer generations in place.) A store witho
 server has started once.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -1,7 +1,5 @@
 """Validation of values that arrive from another process or from disk."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from functools import reduce, wraps

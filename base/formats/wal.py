@@ -31,8 +31,6 @@ acknowledged.
 Format 1 has no estimate and another encoding of deltas. It is read, but never written or appended to.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import struct

@@ -4,8 +4,6 @@ While a child held a copy of its parent's socket, nobody would see that connecti
 for prints and tracebacks. If the master is killed, its stderr therefore stays open until all others have exited.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

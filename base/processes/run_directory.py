@@ -21,8 +21,6 @@ Other users can create and swap entries in /tmp at any moment. So a directory is
 without following links, and found to belong to this user and be closed to everyone else.
 """
 
-from __future__ import annotations
-
 import binascii
 import errno
 import fcntl

@@ -17,8 +17,6 @@ Two pipes that carry no data serve as *sentinels*. The master reads end of file 
 gone. A process that the master hasn't connected to yet reads end of file from the other when the master is gone.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import select

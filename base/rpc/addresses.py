@@ -8,8 +8,6 @@ A listener accepts only processes of the same run: the master, and the members o
 connection is closed at once, before it costs a thread or memory.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

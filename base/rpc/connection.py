@@ -11,8 +11,6 @@ It differs from a stock connection in these ways:
 - A connection belongs to one thread.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from typing import Any

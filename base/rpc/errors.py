@@ -1,7 +1,5 @@
 """The ways in which a call can fail."""
 
-from __future__ import annotations
-
 import errno
 
 MAX_ERROR_TEXT = 1000

@@ -21,8 +21,6 @@ Concurrent calls have one timeout each, so a frozen peer costs the others nothin
 Processes on other machines can't be sampled, so each step without an answer costs its full length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from base.diagnostics import debugging

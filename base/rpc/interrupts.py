@@ -1,7 +1,5 @@
 """Interrupting the wait for an answer, as Ctrl-C does at the prompt."""
 
-from __future__ import annotations
-
 import os
 import select
 import time

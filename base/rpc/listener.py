@@ -1,7 +1,5 @@
 """What the listening sockets of addresses.py and tls.py have in common."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import time

@@ -8,8 +8,6 @@ The master probes for its own calls (control/supervisor.py), and kills a server 
 probe too: afterwards it fails over, and the first server must not execute the abandoned call later.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import closing
 from typing import Any

@@ -1,7 +1,5 @@
 """The base class of everything that answers calls: it checks their arguments, traces them and reports bugs."""
 
-from __future__ import annotations
-
 import inspect
 from typing import TYPE_CHECKING, Any
 

@@ -5,8 +5,6 @@ linear, and collects a message as it arrives, so a wait can time out or be inter
 continue later. It refuses oversized messages, and compressed ones, which could expand to gigabytes.
 """
 
-from __future__ import annotations
-
 import math
 import select
 import socket

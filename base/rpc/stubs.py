@@ -5,8 +5,6 @@ For mypy and editors it has the service's type, so they check the call's name, a
 method. At run time its attributes are only names, and the caller doesn't load the service's code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 

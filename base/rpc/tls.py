@@ -18,8 +18,6 @@ Pitfalls that this module avoids:
   to wait, on any connection, would raise it, so we clear the queue (https://github.com/python/cpython/issues/148594).
 """
 
-from __future__ import annotations
-
 import math
 import os
 import select

@@ -13,8 +13,6 @@ A process that runs out of threads or memory sends a *close reason* before it cl
 that error for every call in flight and every later one.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable

@@ -7,8 +7,6 @@ steps. If a step takes far longer than requested, this process wasn't running, a
 A timeout that can kill a process must also allow for that process being starved: see base/rpc/fair_deadline.py.
 """
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The file descriptors of this process: their limit, and which are open."""
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

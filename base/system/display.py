@@ -3,8 +3,6 @@
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

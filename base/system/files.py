@@ -1,7 +1,5 @@
 """File system primitives for persisted data: safe opening, fsync, free space and locks."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import math

@@ -1,7 +1,5 @@
 """Whether this process may draw on its terminal. Uses only the standard library, because every script imports it."""
 
-from __future__ import annotations
-
 import os
 
 

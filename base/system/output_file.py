@@ -5,8 +5,6 @@ file. The draft takes that file's owner, group and permissions. If it can't, or 
 hard link, the file is overwritten in place. Everything else is a stream, and is simply written to.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -3,8 +3,6 @@
 This module needs no installed packages, because tools/cleanup.py must work without them.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -7,8 +7,6 @@ lines, each followed by an LF.
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
 
-from __future__ import annotations
-
 import codecs
 import errno
 import io

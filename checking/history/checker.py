@@ -4,8 +4,6 @@ Session guarantees and values are checked immediately. What each answer reveals 
 collected in a `KeyLog`, and verified at the next stabilize of all servers or at the end of the history.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict, deque
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Tracks the servers, clients and connections of a history, and checks that each command was possible."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from base.formats.causes import Cause, CauseKind

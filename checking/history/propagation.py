@@ -26,8 +26,6 @@ finds a path, the paths form a gossip schedule that explains the history. Otherw
 limit.
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator

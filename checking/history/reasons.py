@@ -1,7 +1,5 @@
 """Verifies a key and, on a contradiction, reduces the evidence to a few facts that a reader can check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Validates the fields of a history line against the format in docs/history.md."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, assert_never, get_args
 

@@ -5,8 +5,6 @@ one tick to the next. A state consists of each server's version and the older ve
 becomes empty, no schedule explains the history.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from itertools import pairwise

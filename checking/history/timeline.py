@@ -4,8 +4,6 @@ Time is measured in ticks, `TICKS_PER_LINE` to a line of the history. A line tak
 a get asks its servers at successive even ticks. Gossip happens at odd ticks.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Container
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads a history file, runs the checker on it and formats the verdict."""
 
-from __future__ import annotations
-
 import errno
 import json
 import re

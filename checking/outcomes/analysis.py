@@ -8,8 +8,6 @@ occur in one run. For example:
     found.is_always_the_same, found.stdouts, found.lines, found.allows(b"colour:red\\n")
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain

@@ -1,7 +1,5 @@
 """Write the script that forces one output: the original, with `gossip` and `killServer` lines added."""
 
-from __future__ import annotations
-
 from base.system.text import clean
 from checking.outcomes.analysis import Outcome, Outcomes
 from checking.outcomes.instant_paths import is_instant

@@ -5,8 +5,6 @@ they rely on delays. One rule remains. Postponing an exchange makes no server kn
 stabilize, a `gossip` command, a broken link or another exchange. So only the instants just before those are tried.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterator

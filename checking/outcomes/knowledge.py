@@ -15,8 +15,6 @@ The search builds a `Knowledge` for every schedule that it tries, so that must b
 therefore has layers: a server's own puts, what the replications add to those, and what the exchanges add.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence

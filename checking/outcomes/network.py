@@ -1,7 +1,5 @@
 """Answer the path search's questions about the links of a plan."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator

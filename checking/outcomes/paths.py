@@ -5,8 +5,6 @@ must be tried to find every answer; search.py says which, and why they suffice. 
 tries the others too. Paths are built backwards, from the server that needs the put.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 

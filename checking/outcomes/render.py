@@ -1,7 +1,5 @@
 """Render a script's outcomes as text, JSON or an HTML page."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

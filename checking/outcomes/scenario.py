@@ -1,7 +1,5 @@
 """Find the possible answers of each line of a script separately, under one sequence of crashes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache, cached_property
 from typing import NamedTuple

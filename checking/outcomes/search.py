@@ -36,8 +36,6 @@ because an answer that every run gives rules nothing out. Second, a stabilize th
 search forget all earlier exchanges. Third, equal states are merged.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial

@@ -8,8 +8,6 @@ The states can outgrow the limit long before the prefixes do. A *scout* then goe
 It finds only some outputs, but if those are already too many, the other states needn't be followed.
 """
 
-from __future__ import annotations
-
 import io
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A second copy of the simulated data directory, together with what the checks know about each folder in it."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The commands of one simulated batch: as the master collects them, and as a serial run would execute them."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from base.formats.commands import Command

@@ -4,8 +4,6 @@ The sets follow the messages that the simulator delivers. They are derived from 
 disk leaves open how much a server remembers, and a write of a discarded batch has heard of puts that don't exist.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 

@@ -4,8 +4,6 @@
 messages are delivered, and must hold back those that are stalled.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

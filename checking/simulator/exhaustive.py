@@ -12,8 +12,6 @@ still arrive. All other exchanges are atomic. simulation.py covers lost and inte
 Four servers are a small partition, which uses every link. Lower limits in router.py make them behave like a large one.
 """
 
-from __future__ import annotations
-
 import pickle
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator

@@ -3,8 +3,6 @@
 It is maintained outside the store and shares none of its logic, so that it cannot share its bugs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from copy import copy
 from typing import Any

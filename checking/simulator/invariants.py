@@ -4,8 +4,6 @@ Each check compares servers or answers with the ghost state, and raises Invarian
 never change a server, and never use the store's own logic to compute what they expect.
 """
 
-from __future__ import annotations
-
 from base.formats.commands import Command
 from base.formats.delta import unpack_delta
 from base.formats.messages import (

@@ -3,8 +3,6 @@
 The real code in node/protocol/batches/ and node/protocol/stabilize.py decides how to react to them.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection
 from contextlib import suppress

@@ -5,8 +5,6 @@ of replicating writes to all servers. `measure_staleness` gives the time that th
 `table` and `picture` illustrate the lesson on gossip.
 """
 
-from __future__ import annotations
-
 import heapq
 import io
 import math

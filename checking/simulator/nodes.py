@@ -1,7 +1,5 @@
 """The parts of a simulated cluster: servers, their disks and background threads, clients and messages."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

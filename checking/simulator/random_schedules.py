@@ -1,7 +1,5 @@
 """Generate seeded random schedules for the simulator, and shrink failing ones with Hypothesis."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

@@ -1,7 +1,5 @@
 """The full simulated environment: a cluster with disks, clients, an unreliable network and injected faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """The master's remote calls for one batch."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 

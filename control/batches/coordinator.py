@@ -1,7 +1,5 @@
 """Start and finish a run's batches, and make the changes of connections that they span."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from base.diagnostics import tracing

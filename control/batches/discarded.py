@@ -8,8 +8,6 @@ A stale record is harmless: a server cuts only the last record of its log, and o
 batch gets a recorded id. The ids don't raise the clock, which a single absurd file name could then exhaust.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

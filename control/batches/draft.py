@@ -1,7 +1,5 @@
 """A batch while the master collects it: which commands it can take, given the state of the cluster."""
 
-from __future__ import annotations
-
 from base.formats.commands import Command
 from control.language.grammar import CommandError
 from control.membership import ClientEntry, Member, Membership, State

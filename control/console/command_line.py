@@ -1,7 +1,5 @@
 """Parse and validate the master's command line. The defaults are in control/settings.py."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

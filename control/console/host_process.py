@@ -1,7 +1,5 @@
 """Leave a program that runs the master in its own process, such as Jupyter, as it was."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

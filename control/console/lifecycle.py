@@ -1,7 +1,5 @@
 """A run from start to end: parse the options, start the cluster, run the prompt or the scripts, and clean up."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

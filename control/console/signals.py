@@ -1,7 +1,5 @@
 """Handle the signals that stop a run."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from types import FrameType

@@ -1,7 +1,5 @@
 """Hints about common mistakes in scripts, especially in lines that were copied from a web page or a document."""
 
-from __future__ import annotations
-
 import re
 
 from base.system.text import WHITESPACE_PATTERN, first_invisible

@@ -1,7 +1,5 @@
 """Find the example scripts by their short names."""
 
-from __future__ import annotations
-
 import os
 
 from base.environment import ROOT

@@ -3,8 +3,6 @@
 Lines, keys and values are bytes. Only command names and ids are interpreted as text.
 """
 
-from __future__ import annotations
-
 import difflib
 import json
 import re

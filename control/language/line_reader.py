@@ -1,7 +1,5 @@
 """Read script lines from a file descriptor as they arrive, and discard those that are too long."""
 
-from __future__ import annotations
-
 import os
 import select
 import termios

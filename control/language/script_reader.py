@@ -1,7 +1,5 @@
 """Read a script from a file descriptor, and parse its lines as they arrive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

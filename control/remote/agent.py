@@ -7,8 +7,6 @@ The agent leads its own session. It kills everything in that session and removes
 connection closes or times out, when its parent (bootstrap.py) closes its standard input, and on SIGTERM.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

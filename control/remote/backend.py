@@ -1,7 +1,5 @@
 """The interface that ssh and Dask implement to start agents."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from typing import Any, NamedTuple, Protocol
 

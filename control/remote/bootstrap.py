@@ -6,8 +6,6 @@ its standard input is open. This process holds the other end, so the agent exits
 No exception may escape: Dask logs the arguments of a failed task, and they include a private key.
 """
 
-from __future__ import annotations
-
 import glob
 import io
 import json

@@ -6,8 +6,6 @@ extension modules can't be imported from an archive, so bootstrap.py unpacks the
 extension doesn't fit the host.
 """
 
-from __future__ import annotations
-
 import io
 import marshal
 import zipfile

@@ -4,8 +4,6 @@ Each run creates its own authority. Its key is never written anywhere, so nobody
 run. Certificates are valid at all times by default, because the hosts' clocks may be wrong.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from cryptography import x509

@@ -7,8 +7,6 @@ The task is the built-in `exec` applied to the source of bootstrap.py. A functio
 which crashes a worker with a different Python version.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -8,8 +8,6 @@ and a disk image taken before the server's last start has a different token.
 I/O errors are ignored and nothing is synced: a missing or outdated fingerprint only keeps the store on its old host.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from contextlib import suppress

@@ -4,8 +4,6 @@ The master may be waiting for a server when that server's host is lost. So one t
 connection, and aborts all other connections to the host when it closes.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

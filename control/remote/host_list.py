@@ -1,7 +1,5 @@
 """Parsers for the host list of `--hosts` and the placement file of `--place`."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

@@ -5,8 +5,6 @@ stays with its store, in later runs too. It changes hosts only at its first star
 sees the very same store on a shared disk (fingerprint.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from base.formats.limits import EXIT_TIMEOUT_SECONDS

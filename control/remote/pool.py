@@ -1,7 +1,5 @@
 """The agents of a run: starts one on each host, replaces lost ones on demand, and stops them all at the end."""
 
-from __future__ import annotations
-
 import math
 import pickle
 import threading

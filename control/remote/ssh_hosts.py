@@ -7,8 +7,6 @@ Nothing but ssh connects to the ssh port, because sshd penalizes clients that di
 (PerSourcePenalties).
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -6,8 +6,6 @@
 A student may have changed the store, so a rule is given as a reason only if the facts agree with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache

@@ -1,7 +1,5 @@
 """The explanations that the prompt keeps for its command `why`."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

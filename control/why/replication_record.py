@@ -5,8 +5,6 @@ A stopped server can't be asked what it holds. But each put and get shows a writ
 is exact unless background gossip or a failed command has moved writes too. It is computed only for an explanation.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping

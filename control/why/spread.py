@@ -1,7 +1,5 @@
 """Follow where `stabilize` and `gossip` have copied each store, at a cost that doesn't depend on the number of keys."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable
 
 

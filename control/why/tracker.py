@@ -4,8 +4,6 @@ The master knows only the outcomes of commands, and what the running servers hol
 may change a store in between, so a get that returns ERR_DEP runs alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple

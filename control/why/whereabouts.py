@@ -4,8 +4,6 @@ For ERR_DEP, that is the write that the session required. A later write to the k
 is always named as such, with its own obstacles. For a stale read, it is the key's last put.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

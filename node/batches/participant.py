@@ -4,8 +4,6 @@ Each client's sub-batch arrives in the thread of its connection. These threads w
 fills a gap decides for all. Until the master commits or discards the batch, exchanges and single operations wait.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

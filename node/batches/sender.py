@@ -1,7 +1,5 @@
 """A client's calls in a batch."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 

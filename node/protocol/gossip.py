@@ -28,8 +28,6 @@ rules make gossip converge anyway:
 Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/internals.md has the proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from typing import NamedTuple
 

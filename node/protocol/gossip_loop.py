@@ -1,7 +1,5 @@
 """Starts the exchanges that node/protocol/gossip.py asks for. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from node.protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, Peer

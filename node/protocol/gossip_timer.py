@@ -8,8 +8,6 @@ cannot postpone gossip forever.
 Times are passed in, as seconds on a monotonic clock.
 """
 
-from __future__ import annotations
-
 INTERVAL_SECONDS = 1.0
 """The default for --gossip-interval."""
 

@@ -44,8 +44,6 @@ A batch (node/protocol/batches/) separates the steps of a change. `prepare_batch
 batch's dots, or follow its record in the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 

@@ -10,8 +10,6 @@ rejected. If all answers are rejected, the result is ERR_DEP. A restarted server
 This module does no I/O: client.py passes in the functions that call a server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from base.formats.messages import (

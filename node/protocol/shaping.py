@@ -14,8 +14,6 @@ time does not depend on the delay, so a few losses do not hold up a command for 
 an exchange that loses a message fails, and is retried later.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from random import Random

@@ -16,8 +16,6 @@ in which no server failed and no context changed. One proves nothing: it may onl
 of a pass that was interrupted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from itertools import batched

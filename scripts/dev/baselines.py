@@ -1,7 +1,5 @@
 """Minimal programs that serve as baselines for the benchmarks."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Benchmarks of the workloads that are hard for batches: fail-overs, aborts, and other commands in between."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

@@ -1,7 +1,5 @@
 """The registry of all benchmarks, and the benchmarks of small clusters, the Python API and reports."""
 
-from __future__ import annotations
-
 import os
 import random
 import statistics

@@ -1,7 +1,5 @@
 """Open pages in the system's browsers with Playwright."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Chaos tests: run random scripts on a real cluster while a nemesis kills, freezes and starves its processes."""
 
-from __future__ import annotations
-
 import tempfile
 import threading
 import time

@@ -1,7 +1,5 @@
 """Check a chaos run's stdout and stderr. Every value is unique, so a value identifies its put."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections import Counter

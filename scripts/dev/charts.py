@@ -1,7 +1,5 @@
 """The charts in docs/performance.md."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from checking.simulator.measurements import save_figure

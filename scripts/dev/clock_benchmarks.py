@@ -1,7 +1,5 @@
 """What it costs to replicate writes that conflict."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from scripts.dev.measure import Row, TimedMaster, alternate, cluster, cpu_seconds, puts, timed_master

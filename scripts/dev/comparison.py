@@ -1,7 +1,5 @@
 """Time the same scripts in Daadkvs and in another implementation (`scripts/bench.py --against`)."""
 
-from __future__ import annotations
-
 import os
 import select
 import shlex

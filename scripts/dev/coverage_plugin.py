@@ -5,8 +5,6 @@ kills its own process group, and a watchdog first asks its server to save. `make
 because subprocesses must be able to import it from any directory. Servers are measured on Linux only.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

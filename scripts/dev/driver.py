@@ -4,8 +4,6 @@
 command as a sentinel, and waits for the resulting error.
 """
 
-from __future__ import annotations
-
 import os
 import queue
 import re

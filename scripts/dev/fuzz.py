@@ -4,8 +4,6 @@
 two disagree is shrunk and reported.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -3,8 +3,6 @@
 The lab's hosts share this machine's cores, so these measure the cost of TLS, TCP and agents, not of a real network.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

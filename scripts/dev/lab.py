@@ -11,8 +11,6 @@ are under /proc/PID/root, and its processes can be listed and signalled as usual
 A lab needs root or user namespaces, util-linux and iproute2. Hosts with ssh also need root and OpenSSH's server.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

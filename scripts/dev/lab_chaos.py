@@ -1,7 +1,5 @@
 """Chaos rounds on a Dask cluster in a lab, with faults that affect whole hosts."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """A cluster of lab hosts, and a master that runs on it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """A Dask cluster with mutual TLS on the hosts of a lab. Needs the `cluster` extra."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

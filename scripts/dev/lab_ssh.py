@@ -1,7 +1,5 @@
 """Lab hosts that run a real sshd, with keys and configuration of their own."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ In a lesson's script, a paragraph of comments asks a question, commands follow, 
 `Answer: ` answers it. The page collapses the output and the answer, so that the reader can think first.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -3,8 +3,6 @@
 Instead of setting its title, each process appends a line `PID TITLE` to the file `titles` in the run directory.
 """
 
-from __future__ import annotations
-
 import os
 import runpy
 import sys

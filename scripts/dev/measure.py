@@ -1,7 +1,5 @@
 """Building blocks of the benchmarks: result rows, scripts, timed runs, and CPU and memory readings."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import statistics

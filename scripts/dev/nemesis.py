@@ -1,7 +1,5 @@
 """Fault injection for chaos tests, named after Jepsen's nemesis."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

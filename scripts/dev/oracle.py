@@ -6,8 +6,6 @@ gossip the set has one element, so predictions are exact. With gossip, a write m
 partition, and each answer narrows the set again.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict, deque
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Random scripts, with some invalid lines, for comparing a master with the oracle."""
 
-from __future__ import annotations
-
 from random import Random
 
 from scripts.dev.oracle import FENCE

@@ -1,7 +1,5 @@
 """Compare CPU time and memory with a checkout of another release (`scripts/bench.py --release`)."""
 
-from __future__ import annotations
-
 import resource
 import subprocess
 from collections.abc import Iterator, Sequence

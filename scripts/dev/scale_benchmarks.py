@@ -1,7 +1,5 @@
 """Benchmarks of large clusters, large stores and the write-ahead log."""
 
-from __future__ import annotations
-
 import random
 import re
 import statistics

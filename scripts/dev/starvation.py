@@ -1,7 +1,5 @@
 """Starve processes of CPU, as an overloaded grading machine does. Linux only."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

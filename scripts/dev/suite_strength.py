@@ -1,7 +1,5 @@
 """Measure how many wrong stores the ready-made suite lets through, or choose its dense tests."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

@@ -4,8 +4,6 @@ Each *shape* writes such an input, and returns the command that reads it. The co
 *yardsticks*: the CPU time of a Python that imports rpyc and msgpack, in the same run.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The topology rules of docs/semantics.md, shared by the reference models. No code is shared with the store."""
 
-from __future__ import annotations
-
 from typing import Literal, assert_never
 
 TopologyCommand = Literal[

@@ -3,8 +3,6 @@
 Not every variant is wrong. Only a script on which it violates a guarantee shows that it is.
 """
 
-from __future__ import annotations
-
 import ast
 import tomllib
 from collections.abc import Callable, Iterator, Sequence

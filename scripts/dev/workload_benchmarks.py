@@ -1,7 +1,5 @@
 """Benchmarks that look for performance cliffs by comparing an unusual workload with an ordinary or smaller one."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The commands of "Backup and restore" and "Putting a file back" in docs/durability.md, run as they are written."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

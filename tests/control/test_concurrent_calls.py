@@ -1,7 +1,5 @@
 """One slow peer costs the others nothing, and missing a deadline doesn't break a connection."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The data directory's lock and clock, and rebuilding the clock from the stores."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

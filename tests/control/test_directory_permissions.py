@@ -1,7 +1,5 @@
 """Run directories and data directories are safe from other users' files and symlinks."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A recorded batch is cut at its server's next start, and no record ever costs an acknowledged put."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """With --fsync interval, a failure of a server's last fsync is reported once, and its next start replaces the log."""
 
-from __future__ import annotations
-
 import fcntl
 import signal
 import sys

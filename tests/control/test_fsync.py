@@ -3,8 +3,6 @@
 tests/storage/test_power_loss.py shows that what has been synced survives.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from pathlib import Path

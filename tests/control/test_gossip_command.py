@@ -1,7 +1,5 @@
 """The command `gossip`, beside the servers' own gossip and under faults. tests/transcripts/ has its ordinary use."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

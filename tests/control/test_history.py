@@ -1,7 +1,5 @@
 """Tests of the file that --history writes: its fields, its timing and its error handling."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

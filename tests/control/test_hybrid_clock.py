@@ -1,7 +1,5 @@
 """The master's timestamps increase strictly, across restarts and whatever the wall clock does."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

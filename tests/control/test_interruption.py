@@ -3,8 +3,6 @@
 The timeout is a day, so that only Ctrl-C ends a wait.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -1,7 +1,5 @@
 """Failed joins leave nothing behind, and the run continues."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """The rule that keeps outputs from destroying inputs and scripts."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

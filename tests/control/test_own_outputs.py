@@ -1,7 +1,5 @@
 """A file is ours exactly if we wrote its content, however the runs that wrote to its folder have ended."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

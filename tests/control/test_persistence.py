@@ -1,7 +1,5 @@
 """Consecutive and concurrent runs on one --data-dir."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

@@ -1,7 +1,5 @@
 """The sockets, descriptors and temporary files of a run."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

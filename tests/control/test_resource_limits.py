@@ -4,8 +4,6 @@ The process limit (ulimit -u; a container's pids.max acts alike) doesn't apply t
 unused user id.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

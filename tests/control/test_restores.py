@@ -1,7 +1,5 @@
 """Real masters on a --data-dir that is restored, copied or deleted."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time

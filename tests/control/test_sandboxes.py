@@ -1,7 +1,5 @@
 """Daadkvs runs where parts of the usual file system are missing."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A link's shape belongs to its two ids, so a connection that is made later gets it too."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

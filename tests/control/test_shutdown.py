@@ -1,7 +1,5 @@
 """However a run ends, it leaves no process or file behind."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import select

@@ -3,8 +3,6 @@
 Most set --timeout to an hour, so a stabilize that waited for it would fail. scripts/bench.py checks the 5 s bound.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """No healthy process is killed, however little CPU it gets, and whatever happens to the others."""
 
-from __future__ import annotations
-
 import signal
 import sys
 

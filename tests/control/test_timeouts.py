@@ -1,7 +1,5 @@
 """Timeouts don't kill healthy servers: pauses of the whole run don't count, and a server is probed first."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

@@ -1,7 +1,5 @@
 """The master's trace events read the same with their fields as from the text that releases up to 0.3.0 stored."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from support.batches import PADDING

@@ -1,7 +1,5 @@
 """Daadkvs runs the same under any Python environment variables and options, and explains an unsuitable Python."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """The Makefile: passing arguments, and creating and updating .venv."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The store runs with rpyc and msgpack alone, and without the tools that are built on it. Its tests add pytest."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The contents of the wheel and the sdist, and every way of installing Daadkvs."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """The pinned requirements files are up to date and portable."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A batch takes effect on all its servers or on none, and a discarded one leaves no sign in what the user sees."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections import Counter

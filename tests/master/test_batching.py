@@ -4,8 +4,6 @@ The same scripts run both ways, and stdout, errors and exit status must match ex
 the output and the stores must be consistent with its death at some point in the script.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import select

@@ -4,8 +4,6 @@ These tests check the rules for the pairs directly in that folder, which CONTRIB
 subfolder too, is also a test itself (support/command_pairs.py).
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """No program, and no interpreter that it starts, imports modules from the current directory."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

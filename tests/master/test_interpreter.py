@@ -1,7 +1,5 @@
 """Starting the master with an interpreter that lacks its packages."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

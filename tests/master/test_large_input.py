@@ -1,7 +1,5 @@
 """Large scripts, and input that exceeds the size limits."""
 
-from __future__ import annotations
-
 import sys
 from random import Random
 

@@ -1,7 +1,5 @@
 """The master copes with garbage, overlong lines and unusual kinds of standard input."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The master never reads its own output as a script."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The transcripts pass in a Python without Linux-only APIs, as some builds for Linux are."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A script behaves the same however an editor saved it."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Scripts that are given as file arguments."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

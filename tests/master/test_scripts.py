@@ -1,7 +1,5 @@
 """Complete scripts that are piped into a real master: stdout, stderr and the exit status."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Conflicts as programs see them: `Run.versions`, the command `versions`, and snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 The scripts are those of tests/commands/, and others whose gets would see gossip if it ran.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

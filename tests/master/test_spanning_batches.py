@@ -3,8 +3,6 @@
 A traced run has no such batches, so these tests find them in the history, or act from inside a server.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """Signals that arrive, or are ignored, while the master starts."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

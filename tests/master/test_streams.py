@@ -1,7 +1,5 @@
 """Closed and full standard streams."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -23,8 +23,6 @@ one before is done, unless they are sent together. At the end no process and no 
 updates the files with the actual output. Review the diff before committing it.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

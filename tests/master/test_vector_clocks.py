@@ -1,7 +1,5 @@
 """The vector clocks and siblings of real processes, checked against explicit sets of puts."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import permutations
 from pathlib import Path

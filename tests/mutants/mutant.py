@@ -1,7 +1,5 @@
 """The description of a mutant, and of the failure that it must cause."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

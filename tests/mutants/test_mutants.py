@@ -5,8 +5,6 @@ Any other failure, such as a crash or a timeout, doesn't count. The simulator re
 tests/schedules/, and with --search it must also find the bug among a few thousand random schedules.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

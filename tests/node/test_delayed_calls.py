@@ -3,8 +3,6 @@
 A delay of 60 s means "forever": a test that waited for it would time out.
 """
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 from random import Random

@@ -3,8 +3,6 @@
 Timeouts and delays are "forever": a test that waited for one would time out.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import select

@@ -3,8 +3,6 @@
 Work is counted in executed lines of Python.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from contextlib import closing

@@ -7,8 +7,6 @@ Any other change needs an upgrade step in the changelog.
 Most of docs/cluster.md needs a cluster, so tests/control/remote/test_recipe.py runs its commands.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

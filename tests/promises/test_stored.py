@@ -18,8 +18,6 @@ stored/record-N/ is a course that `daadkvs grade` left with a record of version 
 describes the courses in stored/record-1-places/.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Fixtures for the tests of the commands."""
 
-from __future__ import annotations
-
 import pytest
 from support.grades import require_namespaces
 

@@ -1,7 +1,5 @@
 """`daadkvs assignment`: the suite catches typical bugs, and gives every correct design full marks."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

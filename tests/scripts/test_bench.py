@@ -1,7 +1,5 @@
 """scripts/bench.py: calibration and comparison with other programs. No test asserts a speed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The documentation site, opened offline from the file system in a real browser."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

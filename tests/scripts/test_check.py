@@ -1,7 +1,5 @@
 """Tests of the `check` subcommand."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """scripts/generate.py: scripts that run without errors, and whose histories are valid."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

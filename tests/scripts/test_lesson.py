@@ -1,7 +1,5 @@
 """Tests for `daadkvs lesson`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A short run of scripts/load.py."""
 
-from __future__ import annotations
-
 import pytest
 
 from scripts.load import run

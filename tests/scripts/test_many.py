@@ -1,7 +1,5 @@
 """scripts/many.py runs each script in its own cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The developer scripts reject invalid options, report missing packages and exit cleanly on Ctrl-C."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """Each program that writes applies the rule of control/output_paths.py, before any work."""
 
-from __future__ import annotations
-
 import resource
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The scripts work without Linux-only APIs, or report that they need Linux."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A tool that is stopped by a signal leaves no process, and no half of an output."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

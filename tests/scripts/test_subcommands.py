@@ -1,7 +1,5 @@
 """The `daadkvs` command in a checkout: dispatch, help and exit behaviour."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """`daadkvs test`, run on real programs in the sandbox."""
 
-from __future__ import annotations
-
 import html
 import os
 import pty

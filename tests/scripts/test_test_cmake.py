@@ -1,7 +1,5 @@
 """`daadkvs test` judges the current sources of a CMake project that was once built by hand."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A program that works in its author's shell works in `daadkvs test`, with and without namespaces."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Correct multi-process solutions pass `daadkvs test` with the command that starts them in a shell."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The replay of a saved failure judges as the search did."""
 
-from __future__ import annotations
-
 import html
 import re
 import shlex

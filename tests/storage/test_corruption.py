@@ -1,7 +1,5 @@
 """Recovery from torn, corrupt, swapped and missing files."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

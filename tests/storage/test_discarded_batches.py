@@ -1,7 +1,5 @@
 """A discarded batch never comes back, because its dots are used again."""
 
-from __future__ import annotations
-
 import errno
 import os
 from contextlib import closing

@@ -4,8 +4,6 @@ Mounting requires root or a user namespace. The last test runs all tests that us
 In the shared one, any other test that creates a namespace would inherit their mounts and keep them alive.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

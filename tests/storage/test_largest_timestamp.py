@@ -1,7 +1,5 @@
 """Finding the largest timestamp of a store without recovering it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Recovery after a power loss at any system call."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Storage: restarts, batch rollback, disk errors, recovery progress and locking."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Starting a server on files of format 1."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

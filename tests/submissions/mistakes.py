@@ -3,8 +3,6 @@
 marks.toml lists the marks that they deserve. A submission is a master.py that calls `start` with a class name.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -3,8 +3,6 @@
 As a program, `variants.py NAME` runs one variant on standard input.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 It tries every order of the writes, every gossip schedule, every choice of server, and both outcomes of a kill.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Make short scripts form batches, and check that they have."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

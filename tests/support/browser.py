@@ -1,7 +1,5 @@
 """Browser fixtures. They skip the test, with a reason, if Playwright or the browser is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

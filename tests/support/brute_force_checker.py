@@ -6,8 +6,6 @@ two lines, or while a get asks one server after another. States that contradict 
 invalid if none remains. This takes exponential time, so it only suits a handful of servers and lines.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

@@ -6,8 +6,6 @@ held since their link was created. All reachable states are kept, without any re
 it only suits a handful of servers and lines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import permutations
 from random import Random

@@ -1,7 +1,5 @@
 """Helpers that build grading cases and mark outputs without starting a process."""
 
-from __future__ import annotations
-
 from random import Random
 
 from submissions.variants import Plain

@@ -1,7 +1,5 @@
 """Copies of the checkout in which tests can run make."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ A page takes two quick clicks in one place for a double click. A test is quicker
 slower, so the time of the events is set instead of measured.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from support.pages import wait_for_frame

@@ -1,7 +1,5 @@
 """Sub-batches for tests that call a server directly."""
 
-from __future__ import annotations
-
 import msgpack
 
 from base.formats.messages import Columns, Operation

@@ -1,7 +1,5 @@
 """Collect each NAME.txt under tests/commands/ as a test: piped into the master, it must print exactly NAME.out."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -9,8 +9,6 @@ Python: other programs, such as `sh` and `ps`, still see Linux.
 # That Python imports a copy of this file at start-up, so import only the standard library at the top. Leave out
 # modules such as shutil, which would note the Linux-only APIs before they are removed.
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import functools

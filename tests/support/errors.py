@@ -1,7 +1,5 @@
 """The errors of failed processes and stores, by cause, for tests whose subject is not their wording."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

@@ -1,7 +1,5 @@
 """Run the examples in a program's --help."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

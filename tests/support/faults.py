@@ -1,7 +1,5 @@
 """Helpers for tests that inject faults into a running cluster."""
 
-from __future__ import annotations
-
 import fcntl
 import sys
 import termios

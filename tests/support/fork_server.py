@@ -5,8 +5,6 @@ carries four descriptors: a channel, and the new process's stdin, stdout and std
 the channel, which describes the process. It reads two lines back: the process id, and later the exit status.
 """
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import json

@@ -10,8 +10,6 @@ process with its own streams, directory and environment. It differs from a new i
 Any other command, or a call with an option or a variable that a fork can't honour, goes to `subprocess`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

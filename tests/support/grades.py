@@ -1,7 +1,5 @@
 """Runs scripts/grade.py and scripts/autograder.py on small tests and submissions."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

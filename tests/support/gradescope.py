@@ -1,7 +1,5 @@
 """Run the packed autograder in the folder layout that Gradescope documents."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Graphs of servers for the tests of the router and of gossip."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import combinations
 from random import Random

@@ -1,7 +1,5 @@
 """Builders for small histories in tests of the checker."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

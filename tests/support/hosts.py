@@ -3,8 +3,6 @@
 A test selects "ssh" or "dask" by parametrizing `cluster` or `fresh_cluster` with `indirect=True`.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

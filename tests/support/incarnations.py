@@ -4,8 +4,6 @@ An `Incarnation` combines a real model and storage as server.py does: it logs a 
 simulated by copying the folder while it is in use, which is exactly what a dead process leaves.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

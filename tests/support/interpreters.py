@@ -1,7 +1,5 @@
 """Virtual environments with only rpyc and msgpack, for this version of Python or another."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 It prints the scheduler's address. Each input line is a method of `Cluster` with its arguments, and is echoed when done.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Any

@@ -3,8 +3,6 @@
 The suite thus runs with only rpyc, msgpack and pytest. A test whose subprocess needs a package must import it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A replica for tests that need no log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from base.formats.messages import Operation, Write

@@ -1,7 +1,5 @@
 """Helpers for making HTML reports and testing pages in a browser."""
 
-from __future__ import annotations
-
 import base64
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Operate the page of `daadkvs play` in a browser."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from math import dist

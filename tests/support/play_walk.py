@@ -4,8 +4,6 @@ The script and the place come from the server, and the links from a model of the
 page's own state. Most actions don't wait for the animation of earlier ones, and some don't wait for the cluster.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable, Sequence

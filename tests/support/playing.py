@@ -1,7 +1,5 @@
 """Start `daadkvs play` as a user does, and send it requests."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

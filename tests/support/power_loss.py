@@ -13,8 +13,6 @@ a new folder. The model assumes only what POSIX guarantees:
 `disk.failing` injects sync failures. Only calls through `os` are recorded: pathlib's are, the built-in open's aren't.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterator

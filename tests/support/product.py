@@ -1,7 +1,5 @@
 """The product's files. A checkout may also hold its user's, and a zip download has no Git to tell them apart."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tomllib

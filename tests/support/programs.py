@@ -1,7 +1,5 @@
 """Parse the output of `master.py --json`, and derive the equivalent plain output."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@
 or may not make it invalid. `puzzle` makes up answers that are plausible for each server on its own.
 """
 
-from __future__ import annotations
-
 import json
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The ready-made tests, with the answers of in-memory stores by script line."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

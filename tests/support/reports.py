@@ -1,7 +1,5 @@
 """Helpers for driving the HTML report in a browser."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Assertions about the result of a finished master."""
 
-from __future__ import annotations
-
 import re
 
 from scripts.dev.driver import Result

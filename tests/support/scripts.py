@@ -1,7 +1,5 @@
 """Scripts that several tests run."""
 
-from __future__ import annotations
-
 import sys
 
 from scripts.dev.driver import ROOT

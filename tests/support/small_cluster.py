@@ -1,7 +1,5 @@
 """A running cluster of two servers and two clients, for tests of process lifetimes."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

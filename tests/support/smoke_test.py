@@ -3,8 +3,6 @@
 Otherwise hundreds of tests would fail, some only after minutes. Wrong answers and ordinary errors are left to them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Copies of the source tree, for tests that need a second or a modified checkout."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

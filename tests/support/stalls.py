@@ -4,8 +4,6 @@ Pausing a client for more than half the timeout makes its server abort the batch
 too. It doesn't count such time against the client, so nobody is killed if a busy machine makes the pause longer.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """A pytest plugin that adds to the report of a failing test what its masters wrote to stderr."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures for storage tests."""
 
-from __future__ import annotations
-
 import errno
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Files that editors and archives leave among scripts, none of which may fail a test."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 APPLE_DOUBLE = b"\0\5\26\7\0\2\0\0Mac OS X"

@@ -1,7 +1,5 @@
 """Observe the fsyncs of real processes, which `PowerLossDisk` can't see."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

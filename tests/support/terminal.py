@@ -1,7 +1,5 @@
 """Run a master on a pseudo-terminal, and emulate its screen with pyte."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

@@ -1,7 +1,5 @@
 """A pytest plugin that fails a test which hangs where it can't pass a timeout, as in the Python API or a loop."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Generator
 

@@ -1,7 +1,5 @@
 """Helpers for tests that run a script and examine its timeline."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from base.diagnostics.tracing import read_run

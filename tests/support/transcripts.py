@@ -1,7 +1,5 @@
 """Run a transcript against a real master. tests/master/test_transcripts.py describes the format."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import signal

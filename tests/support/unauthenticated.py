@@ -10,8 +10,6 @@ attempt. `hold` opens COUNT idle connections and COUNT incomplete handshakes per
 reopens closed ones until it is killed.
 """
 
-from __future__ import annotations
-
 import json
 import select
 import socket

@@ -1,7 +1,5 @@
 """Build versions for tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from hypothesis import strategies as st

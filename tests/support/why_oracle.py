@@ -5,8 +5,6 @@
 that it doesn't know, and on an obstacle that no sentence names.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """scripts/cleanup.sh removes the runs of its own checkout, and nothing else."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -4,8 +4,6 @@ Starting Python and importing RPyC take most of a short run. A forked master ski
 directory, fork server and servers.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import select

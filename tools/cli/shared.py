@@ -3,8 +3,6 @@
 Uses only the standard library, because cleanup.py must work without any dependencies.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """Stop a tool on a signal without leaving a process or half an output."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -14,8 +14,6 @@ A write hides the mistakes in earlier writes to its key. So one client only read
 have a single write. A read hides mistakes too, by advancing its client's clock, so another client only writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations, pairwise
 from random import Random

@@ -10,8 +10,6 @@ more than any bug. Scripts are therefore written in the plainest form, and each 
 handout is then used in one of them.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping

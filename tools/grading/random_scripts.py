@@ -4,8 +4,6 @@ This is swarm testing: each script has its own random subset of actions, because
 masked by another. A stabilize, for example, repairs the stale server that a session guarantee needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import combinations, count, pairwise
 from random import Random

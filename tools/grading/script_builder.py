@@ -1,7 +1,5 @@
 """The steps that all generators of random scripts share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

@@ -1,7 +1,5 @@
 """The requests that the page can make once it has the secret."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -3,8 +3,6 @@
 goals.py searches this record. As in entries.py, a *version* is the line of the put that wrote it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ Timestamps and incarnation numbers differ from run to run, so the page gets name
 "SERVER.RESTARTS", such as "1.0" for the first incarnation of server 1. Times are in milliseconds.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired, TypedDict
 
 from base.formats.commands import CommandName

@@ -12,8 +12,6 @@ stays solved. The exception is a task about the script itself, such as "add one 
 A goal returns None if it finds a complete scenario, and otherwise a sentence that says what is missing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial

@@ -4,8 +4,6 @@ Servers don't report their timers. So the page's are computed by the same class,
 and link changes that the cluster does report. Times are milliseconds since the cluster started.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

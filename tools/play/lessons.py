@@ -8,8 +8,6 @@ A comment that starts with `# Play: ` is a *direction* for the block of commands
 One that starts with `#> ` is a *note* of the user's, and is never part of a lesson or an exercise.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import cache

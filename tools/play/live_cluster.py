@@ -1,7 +1,5 @@
 """One running cluster, with its answers and snapshots translated for the page (see entries.py)."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect
 from collections import defaultdict

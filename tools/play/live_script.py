@@ -18,8 +18,6 @@ One worker thread executes the lines. Other threads call the public methods, of 
 for the worker.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from functools import partial

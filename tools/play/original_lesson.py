@@ -4,8 +4,6 @@ A lesson's text is prose, so nothing can check it against another run. Any diffe
 therefore counts, whether or not it has changed what is printed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 

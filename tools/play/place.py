@@ -1,7 +1,5 @@
 """Finds the user's place in a lesson again after an edit. A *place* is the number of lines before it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from control.language.examples import DIRECTION

@@ -1,7 +1,5 @@
 """The earlier and the undone versions of the script, for Undo and Redo."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import MutableSequence
 from typing import NamedTuple

@@ -10,8 +10,6 @@ rebinding). Any port is accepted, so that forwarding works. Origin must match Ho
 clickjacking.
 """
 
-from __future__ import annotations
-
 import hmac
 import html
 import json

@@ -5,8 +5,6 @@ it: the key's most recent ones, and those that a server holds or a session remem
 The page compares any other pair itself (page/timeline.js), as for the rivals of the few writes that it lists.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from itertools import chain
 

@@ -3,8 +3,6 @@
 The checkers are imported when they are used, since they take as long to load as a short report takes to build.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict, deque
 from itertools import pairwise

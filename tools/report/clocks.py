@@ -4,8 +4,6 @@ A trace has each write's clock, and a process's clock after each event. An event
 between its operations are derived: after a put, the server's clock is the write's, and a client merges each reply.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence

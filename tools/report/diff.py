@@ -3,8 +3,6 @@
 Everything is compared as bytes, because different keys or values can look alike once they are shortened and escaped.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

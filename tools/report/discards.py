@@ -5,8 +5,6 @@ are then used again. Its events are therefore blanked before the replay. They ar
 and the ends of messages refer to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 import msgpack

@@ -1,7 +1,5 @@
 """Decode the trace event `executed`: the operations that a server ran, and the vector clock of each put."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise

@@ -3,8 +3,6 @@
 For a get, this module only collects the facts. The sentences come from control/why/explain.py, as at the prompt.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ would be larger than the code that it replaced. The events are stored by column 
 the visible part is drawn.
 """
 
-from __future__ import annotations
-
 import html
 import re
 import shlex

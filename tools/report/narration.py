@@ -1,7 +1,5 @@
 """Describe each event of a timeline in a sentence, for the report's player."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import assert_never
 

@@ -4,8 +4,6 @@ A trace has paths in the master's options, in the locations of commands, and in 
 never changed, even if they look like paths.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from itertools import count

@@ -4,8 +4,6 @@ That is their order in time, except within a batch. All its commands start toget
 at once, but the results are those of one command after another. So each put or get is placed whole before the next.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import attrgetter
 

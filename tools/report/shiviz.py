@@ -1,7 +1,5 @@
 """Export traces as a log for the ShiViz visualizer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -4,8 +4,6 @@ A server keeps concurrent writes to a key as *siblings*, and shows the one with 
 releases up to 0.4.0 it kept only the winner, so their traces have no conflicts to show.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ builder.py builds it from traces. Its records refer to each other by index: `pro
 into `RunTimeline.processes`, not the ids that a script uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import chain, count

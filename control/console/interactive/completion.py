@@ -1,7 +1,5 @@
 """Tab completion and inline hints for the prompt."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

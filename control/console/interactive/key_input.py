@@ -5,8 +5,6 @@ keys before the loop's next turn, so a key that was typed ahead would find neith
 itself, and lets the loop turn after each one that is not plain text.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator

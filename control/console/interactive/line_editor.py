@@ -4,8 +4,6 @@ prompt_toolkit runs its own event loop for each line. A signal that arrives duri
 aborted, the terminal is restored, and only then is the signal handled.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import signal

@@ -1,7 +1,5 @@
 """Reads lines for the prompt without the line editor, as with TERM=dumb."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Display a script while it runs: `run` and `step` at the prompt."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

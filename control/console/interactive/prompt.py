@@ -8,8 +8,6 @@ each signal writes a byte to a wakeup pipe, which every wait for input or for a 
 command first gets a grace period in which to finish, so that pausing the script skips nothing.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

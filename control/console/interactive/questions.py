@@ -1,7 +1,5 @@
 """The question before each step of a script. It is answered with a single key, which may have been typed ahead."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

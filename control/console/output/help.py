@@ -1,7 +1,5 @@
 """The texts of the `help` command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ are written immediately, before the reply to the command that noticed them. Fiel
 the history format (control/history.py).
 """
 
-from __future__ import annotations
-
 import json
 import time
 from typing import Any, assert_never

@@ -1,7 +1,5 @@
 """Progress lines on the terminal: a bar for a long script, and an indicator for a slow command at the prompt."""
 
-from __future__ import annotations
-
 import os
 import stat
 import threading

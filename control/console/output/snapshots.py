@@ -9,8 +9,6 @@ The cost of a snapshot depends on how much has changed, not on the size of the s
 Exchanges and lost messages are read from the trace files.
 """
 
-from __future__ import annotations
-
 import codecs
 from collections import defaultdict
 from collections.abc import Callable, Iterator

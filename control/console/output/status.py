@@ -1,7 +1,5 @@
 """Render the state of a cluster as text tables, for the interactive command `status`."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Write to stdout and stderr: completely, in order, and without mixing the output with a progress line."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

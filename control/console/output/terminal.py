@@ -3,8 +3,6 @@
 A terminal can disappear at any time. Writes are then discarded, and reads return end of file, which ends the run.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

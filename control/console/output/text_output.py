@@ -1,7 +1,5 @@
 """Text output: answers go to stdout, errors and warnings to stderr."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING

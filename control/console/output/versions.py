@@ -1,7 +1,5 @@
 """The command `versions`: the vector clock of a server or client, and the versions that it holds or remembers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, groupby
 from typing import Any

@@ -1,7 +1,5 @@
 """Execute single commands, and route their results and errors to the output, the history and the trace."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING, Literal, assert_never

@@ -19,8 +19,6 @@ Reading ahead to find the end would be simpler, but it removes the back-pressure
 no longer fall between the commands that they separate.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -6,8 +6,6 @@ explains why batches don't change the output. The lines of a discarded batch are
 again.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

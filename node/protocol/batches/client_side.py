@@ -1,7 +1,5 @@
 """A client's side of a batch: it updates the session from each reply, and can undo that."""
 
-from __future__ import annotations
-
 import msgpack
 
 from base.formats.messages import Columns, GetAnswer, Reply

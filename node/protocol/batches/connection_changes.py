@@ -4,8 +4,6 @@ Nothing is changed while the batch is collected or prepared. The master only wor
 After the commit it makes the net changes, and after a discard there is nothing to roll back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The master's side of a batch: it divides the commands into sub-batches, and decides to commit or to discard."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Literal, NamedTuple, Protocol

@@ -12,8 +12,6 @@ to 200 lines thus has no batches, and passes through the functions `put` and `ge
 a long script, that would be many times slower.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """A server's side of a batch: it collects the sub-batches, and puts their operations into script order."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Tests for aligning traces from hosts whose clocks differ."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

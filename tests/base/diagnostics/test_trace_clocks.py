@@ -1,7 +1,5 @@
 """Tests for reconstructing tracing clocks from the stamps on messages."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

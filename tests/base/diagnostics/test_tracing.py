@@ -1,7 +1,5 @@
 """Tests for the trace files that --trace writes."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

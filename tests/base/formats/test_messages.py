@@ -1,7 +1,5 @@
 """Messages survive a round trip, and malformed ones are rejected as a whole."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgpack

@@ -1,7 +1,5 @@
 """Whatever is shortened says so, with the true count."""
 
-from __future__ import annotations
-
 import pytest
 
 from base.formats.omissions import abridged, abridged_lines, abridged_text, excerpts

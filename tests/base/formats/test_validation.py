@@ -1,7 +1,5 @@
 """Values are validated against type hints."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import pytest

@@ -1,7 +1,5 @@
 """Scanning truncated, corrupt and unreadable files, and appends that fail halfway."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The run directory when /tmp is full or is cleaned during a run, or TMPDIR is relative."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A fair deadline counts the time in which a process sleeps or uses a CPU, but not the time in which it is starved."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """Servers survive bytes that are not RPyC, and refuse processes from outside the run."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import subprocess

@@ -1,7 +1,5 @@
 """Typed calls: what mypy accepts, and what is sent."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests of calls over TLS, and of the rejection of unauthenticated peers."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

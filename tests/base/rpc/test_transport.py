@@ -1,7 +1,5 @@
 """Calls whose answers are ignored, what a method may take and return, and which failures are reported."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import closing

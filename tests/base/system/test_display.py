@@ -1,7 +1,5 @@
 """Escaping and shortening text for display."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 import pytest

@@ -1,7 +1,5 @@
 """Syncs on a macOS volume where F_FULLFSYNC fails."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Writing an output file never destroys the earlier one, nor changes who may read it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The process table, through both /proc and `ps`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Decoding and size-bounded reading of text."""
 
-from __future__ import annotations
-
 import io
 import os
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Tests of the history checker against real runs, a brute-force checker and tampered histories."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Tests of the checker's rules for ids, connections, deaths and failed commands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

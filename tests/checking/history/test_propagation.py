@@ -1,7 +1,5 @@
 """Tests of which answers the checker can explain by gossip."""
 
-from __future__ import annotations
-
 import cProfile
 from pathlib import Path
 from typing import Any

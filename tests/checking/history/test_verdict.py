@@ -1,7 +1,5 @@
 """Tests of the verdict on malformed and incomplete histories."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from pathlib import Path

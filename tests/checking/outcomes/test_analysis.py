@@ -4,8 +4,6 @@ For more, `-k real_runs --seeds 668` makes 10,020 real runs, and `-k matches_bru
 scripts.
 """
 
-from __future__ import annotations
-
 import cProfile
 import re
 import signal

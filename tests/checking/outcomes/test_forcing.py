@@ -3,8 +3,6 @@
 For more, pass `--seeds`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tests for the text, JSON, HTML and errors of `daadkvs outcomes`."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests for replaying schedules with the real protocol code."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Gossip converges after every short sequence of changes and stalls. `scripts/simulate.py --exhaustive` goes deeper."""
 
-from __future__ import annotations
-
 import pytest
 
 from checking.simulator.exhaustive import TopologyCommand, router_limits, search

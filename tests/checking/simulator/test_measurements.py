@@ -1,7 +1,5 @@
 """Measurements of gossip in simulated clusters."""
 
-from __future__ import annotations
-
 import pytest
 
 import router

@@ -1,7 +1,5 @@
 """Random schedules, and the minimal schedules that expose each mutant."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import sys

@@ -1,7 +1,5 @@
 """The master's options and --help."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Hints about common mistakes in scripts."""
 
-from __future__ import annotations
-
 import pytest
 from support.batches import PADDING
 

@@ -1,7 +1,5 @@
 """The short names of the example scripts."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

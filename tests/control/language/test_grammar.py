@@ -1,7 +1,5 @@
 """Parsing script lines and JSON commands."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Splitting a stream of bytes into lines."""
 
-from __future__ import annotations
-
 import io
 import os
 import threading

@@ -1,7 +1,5 @@
 """Reading a script step by step, and taking lines for a batch."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests that an agent to which no master connects exits and removes its files."""
 
-from __future__ import annotations
-
 import json
 import os
 import pickle

@@ -1,7 +1,5 @@
 """Tests that the bundle is all that an agent needs, even with another Python version and no packages."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import subprocess

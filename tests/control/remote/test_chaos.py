@@ -3,8 +3,6 @@
 `--hosts ROUNDS` runs more and longer rounds. `scripts/chaos.py --hosts` runs for any length of time.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from scripts.dev.chaos import EPOCHS, run_rounds

@@ -1,7 +1,5 @@
 """Tests with a Dask cluster on one machine, whose workers join and pause, and whose scheduler restarts."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

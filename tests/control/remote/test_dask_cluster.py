@@ -1,7 +1,5 @@
 """Tests of how a run interacts with Dask's scheduler and workers."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

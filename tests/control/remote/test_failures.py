@@ -4,8 +4,6 @@ Servers 0, 1 and 2 and clients 10, 11 and 12 run on alpha, beta and gamma. Fault
 `--hosts N` runs every test N times on new hosts, with ssh and with Dask. By default, a selection runs once.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

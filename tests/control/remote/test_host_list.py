@@ -1,7 +1,5 @@
 """Tests of the parsers for --hosts and --place."""
 
-from __future__ import annotations
-
 import pytest
 
 from control.remote.host_list import PlacementRules, natural_key, parse_hosts

@@ -4,8 +4,6 @@ A fault hits just after a log has grown, when a batch is most likely to be undec
 fault, but not the timing. `--seeds N` sets the number of runs per backend.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Tests that bad options for remote hosts give a one-line error and start nothing."""
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Tests of where a server with persisted data may start."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Probes of servers on other hosts."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Runs the Dask recipes of docs/cluster.md as written, on lab hosts."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import ssl

@@ -1,7 +1,5 @@
 """A driver whose --data-dir is older than the stores on its hosts."""
 
-from __future__ import annotations
-
 import pytest
 
 from scripts.dev.driver import run

@@ -1,7 +1,5 @@
 """Tests of ordinary runs on several hosts: placement, output, traces and histories."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests of --hosts against a real sshd: configuration, login shells, interpreters and error messages."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """--hosts opens no dialog on a desktop, not even for a jump host, whose ssh doesn't get the option BatchMode."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ By default one transcript of each family (the first word of its name) runs over 
 both ssh and Dask.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from itertools import count

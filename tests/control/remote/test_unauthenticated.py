@@ -1,7 +1,5 @@
 """Tests that unauthenticated clients get no data from a run's ports and can't block it."""
 
-from __future__ import annotations
-
 import pytest
 from support.hosts import UnauthenticatedClient, parametrize_backends
 

@@ -1,7 +1,5 @@
 """Tests for the record of which writes each server has received, against a model that copies whole stores."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for `why` after failures and races, which the scripts of tests/test_why.py can't cause."""
 
-from __future__ import annotations
-
 from base.formats.commands import Command
 from base.formats.messages import Done, NoValue, Stored, Value
 from control.membership import ClientOverview, Overview

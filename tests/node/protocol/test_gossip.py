@@ -3,8 +3,6 @@
 The tests of faults compare the servers that an update reaches with `hops_from`, which shares no code with the router.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import combinations
 from random import Random

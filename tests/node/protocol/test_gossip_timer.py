@@ -1,7 +1,5 @@
 """Updates are forwarded after one quiet interval, or after five intervals at the latest."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A server's protocol logic without sockets: logging, links and exchanges."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgpack

@@ -1,7 +1,5 @@
 """Sessions: connection order, fail-over, and the two guarantees, checked against timestamps alone."""
 
-from __future__ import annotations
-
 import msgpack
 import pytest
 from hypothesis import settings

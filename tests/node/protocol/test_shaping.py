@@ -1,7 +1,5 @@
 """Parsing of link shapes, and the seeded delays and losses that they produce."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

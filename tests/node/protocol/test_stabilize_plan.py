@@ -1,7 +1,5 @@
 """The plan of stabilize: who pulls from whom in each step."""
 
-from __future__ import annotations
-
 import pytest
 from support.graphs import graph_of
 

@@ -1,7 +1,5 @@
 """A short chaos run passes, and its checker detects falsified output."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

@@ -1,7 +1,5 @@
 """The pages in docs/lessons/ match the scripts in examples/."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

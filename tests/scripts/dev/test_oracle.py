@@ -1,7 +1,5 @@
 """The reference model that random scripts are compared with."""
 
-from __future__ import annotations
-
 import pytest
 
 from scripts.dev.oracle import check

@@ -1,7 +1,5 @@
 """The quick part of the measurement in docs/reliability.md: the design slips, without the mechanical mutants."""
 
-from __future__ import annotations
-
 from itertools import islice
 
 import pytest

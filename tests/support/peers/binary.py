@@ -1,7 +1,5 @@
 """Incorrect: prints binary data."""
 
-from __future__ import annotations
-
 import sys
 
 if __name__ == "__main__":

@@ -1,7 +1,5 @@
 """Breaks ties between concurrent puts by server id, which is correct only if any winner is allowed."""
 
-from __future__ import annotations
-
 from right import Peer, Version, main
 
 

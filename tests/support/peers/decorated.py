@@ -1,7 +1,5 @@
 """Correct, but prints a greeting and decorates each answer, as many programs do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from right import Peer, main

@@ -1,7 +1,5 @@
 """Incorrect: prints forever."""
 
-from __future__ import annotations
-
 import sys
 
 if __name__ == "__main__":

@@ -1,7 +1,5 @@
 """Incorrect: its gossip overwrites newer values with older ones."""
 
-from __future__ import annotations
-
 from right import Peer, Version, main
 
 

@@ -1,7 +1,5 @@
 """Incorrect: forks many processes that never exit. Their number is bounded, in case the grader doesn't stop it."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """Incorrect: hangs in the first stabilize and ignores SIGTERM."""
 
-from __future__ import annotations
-
 import signal
 
 from right import Peer, main

@@ -1,7 +1,5 @@
 """Correct, but each server leaves a daemon process running."""
 
-from __future__ import annotations
-
 import os
 import signal
 

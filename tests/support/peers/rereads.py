@@ -1,7 +1,5 @@
 """Incorrect: sessions forget their own writes, which violates Read Your Writes."""
 
-from __future__ import annotations
-
 from right import Peer, Version, main
 
 

@@ -3,8 +3,6 @@
 The other programs in this folder each add one bug or quirk to it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 

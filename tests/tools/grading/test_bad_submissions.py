@@ -1,7 +1,5 @@
 """Whatever one student hands in or leaves behind, the others get their marks."""
 
-from __future__ import annotations
-
 import csv
 import json
 import os

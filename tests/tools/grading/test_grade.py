@@ -1,7 +1,5 @@
 """`daadkvs grade` from end to end, with the sample programs in support/peers."""
 
-from __future__ import annotations
-
 import csv
 import json
 import os

@@ -3,8 +3,6 @@
 As on Gradescope, it runs with Docker's default capabilities, and submissions run as another user, if we are root.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

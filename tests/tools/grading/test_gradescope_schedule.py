@@ -1,7 +1,5 @@
 """The sharing of Gradescope's time, on a simulated clock."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

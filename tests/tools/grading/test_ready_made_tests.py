@@ -1,7 +1,5 @@
 """Properties of the ready-made short tests."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

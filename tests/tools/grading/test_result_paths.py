@@ -1,7 +1,5 @@
 """`grade` checks its output paths before it grades anything."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import chardet  # noqa: F401 (the grader needs it for class lists)

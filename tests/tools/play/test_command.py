@@ -1,7 +1,5 @@
 """How the `daadkvs play` command starts and stops."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

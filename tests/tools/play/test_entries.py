@@ -1,7 +1,5 @@
 """The page gets the fields that entries.py declares, and reads no others."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, get_args, get_origin, get_type_hints, is_typeddict
 

@@ -9,8 +9,6 @@ the exercise starts with. Starting a cluster is the main cost, so most attempts 
     # COMMENT
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The gossip timers that play computes for the page."""
 
-from __future__ import annotations
-
 from tools.play.gossip_timers import GossipTimers
 
 

@@ -1,7 +1,5 @@
 """Where lessons stop, and whether the sample solutions work. test_goals.py has other attempts."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

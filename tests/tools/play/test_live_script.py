@@ -1,7 +1,5 @@
 """Executing, editing and replaying the script behind the page."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """Controlling the cluster in a real browser, with the mouse, the keyboard and typed commands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A double click or tap does what one click does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

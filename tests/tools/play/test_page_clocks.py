@@ -1,7 +1,5 @@
 """Vector clocks, comparisons and exchanges in the page."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from support.pages import resize

@@ -1,7 +1,5 @@
 """How the page copes with lost connections, new secrets and dead processes."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The user's own commands in a lesson."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Edit keeps the user's place in a lesson, every change returns to the present, and none loses work."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The page does what was typed, pasted or chosen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

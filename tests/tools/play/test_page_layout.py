@@ -1,7 +1,5 @@
 """Where the page puts things, and what a lesson folds away."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lessons, exercises and reports in the page."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The animation of messages, its controls, gossip and slow links."""
 
-from __future__ import annotations
-
 from math import dist
 from pathlib import Path
 from typing import Any

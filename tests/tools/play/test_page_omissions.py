@@ -1,7 +1,5 @@
 """The page marks what it leaves out, with the true count."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from support.play_page import shown, texts

@@ -1,7 +1,5 @@
 """Commands don't depend on how far the animation, or the cluster, has got."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

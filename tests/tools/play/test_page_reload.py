@@ -1,7 +1,5 @@
 """A reload shows what the page showed before."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The controls, the caption and the results refer to what is on the screen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The diagram under a finger on a phone, and how a selection scrolls the page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

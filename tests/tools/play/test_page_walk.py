@@ -1,7 +1,5 @@
 """Random walks over the controls of the page. `--seeds` runs more of them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

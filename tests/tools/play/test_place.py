@@ -1,7 +1,5 @@
 """Where a lesson stops after an edit. Each word stands for a line, and a bar for the place."""
 
-from __future__ import annotations
-
 import pytest
 
 from tools.play.place import stop_after_edit

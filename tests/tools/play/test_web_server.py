@@ -1,7 +1,5 @@
 """Access control and error handling of play's web server."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Fixtures shared by the tests of reports. Runs and reports are made once, so tests must not change them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The clocks that a report shows follow from the textbook rules, and its verdicts from the clocks."""
 
-from __future__ import annotations
-
 import re
 import signal
 from collections import Counter, defaultdict

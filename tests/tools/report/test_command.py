@@ -1,7 +1,5 @@
 """Tests for the options and errors of `daadkvs report`."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

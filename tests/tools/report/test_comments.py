@@ -1,7 +1,5 @@
 """Which comments of a script a report shows."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

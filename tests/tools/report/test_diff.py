@@ -1,7 +1,5 @@
 """Tests for comparing two runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

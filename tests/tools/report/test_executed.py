@@ -1,7 +1,5 @@
 """The clocks of puts are read from the traces of every release."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the report's explanations of gets."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

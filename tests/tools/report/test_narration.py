@@ -1,7 +1,5 @@
 """Tests for the sentences that describe events."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

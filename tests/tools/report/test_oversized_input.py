@@ -1,7 +1,5 @@
 """`report`, `lesson` and `outcomes` refuse oversized input in one line, within a memory limit."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that reports and exports have no absolute paths."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A report shows the siblings that each server held, and tells a conflict from an overwrite."""
 
-from __future__ import annotations
-
 import shutil
 from itertools import permutations
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the data derived from a timeline: script listing, opening event, colours and concurrency."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Describing a finding as text: its headline, its explanation, and its script with the program's answers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from base.system.display import printable

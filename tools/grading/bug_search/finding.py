@@ -1,7 +1,5 @@
 """A finding: one kind of failure, with a run that shows it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from tools.grading.bug_search.runner import Trial

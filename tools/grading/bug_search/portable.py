@@ -1,7 +1,5 @@
 """Reducing a script to commands that every implementation must handle, and whose output is unambiguous."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from base.formats.commands import Command

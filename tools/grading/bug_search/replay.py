@@ -1,7 +1,5 @@
 """Giving a finding the header that its saved script needs, so that a replay judges it as the search did."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

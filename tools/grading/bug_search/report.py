@@ -1,7 +1,5 @@
 """Saving and printing each finding as soon as it is made, with a progress bar in between and a summary at the end."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Running the program under test in the grading sandbox, and classifying its failures."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

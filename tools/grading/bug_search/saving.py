@@ -1,7 +1,5 @@
 """Saving failures in a folder, without ever replacing the script of another failure or a user's file."""
 
-from __future__ import annotations
-
 import re
 from itertools import count
 from pathlib import Path

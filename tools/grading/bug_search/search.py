@@ -4,8 +4,6 @@ Every failure goes to the report at once. Afterwards, the shortest failing scrip
 drifts towards scripts that fail only sometimes, so a step is accepted only if the script fails several times in a row.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from itertools import islice

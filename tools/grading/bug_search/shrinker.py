@@ -1,7 +1,5 @@
 """Shrinking a failing script by greedy delta debugging: try simpler scripts, and keep each one that still fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import combinations, permutations
 

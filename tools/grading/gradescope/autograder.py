@@ -3,8 +3,6 @@
 The folder layout and results.json follow "Autograder Specifications" at gradescope-autograders.readthedocs.io.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

@@ -4,8 +4,6 @@ The allowed outputs and their explanations are computed beforehand, on the teach
 only the standard library and spends its time on the submission.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

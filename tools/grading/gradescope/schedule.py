@@ -9,8 +9,6 @@ that leaves. Hangs therefore can't keep quick tests from running, and a slow pro
 A run that failed for lack of time under a shortened timeout is repeated with the full one, after the first pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@
 one, and are kept only if they point into the target. Sockets, FIFOs and devices are skipped.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

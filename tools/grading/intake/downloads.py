@@ -5,8 +5,6 @@ platforms.py parses the names of their entries. When a student uploads a file na
 harmless, and only its own if another file refers to it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

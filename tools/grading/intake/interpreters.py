@@ -1,7 +1,5 @@
 """Chooses the interpreter and the packages for a program, and explains why a file can't be executed."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

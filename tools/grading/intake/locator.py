@@ -10,8 +10,6 @@ By default, a submission without such a file is searched again for any source fi
 Unless the choice is obvious, it is in doubt if another program lies deeper, or may lie where the search can't look.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,7 +1,5 @@
 """Copies the folder in which a student runs `daadkvs test`."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -15,8 +15,6 @@ A match is certain only if it is one-to-one: the rows that a submission finds ar
 found by no other submission. A loose rule never competes with a submission that an earlier rule found.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import defaultdict

@@ -11,8 +11,6 @@ In a group assignment, NAME is the group's. Canvas then gives the user id of one
 which its grading worksheet doesn't show, and which is unrelated to the participant numbers there.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from enum import Enum

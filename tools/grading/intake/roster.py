@@ -7,8 +7,6 @@
 | Moodle grading worksheet | Identifier, Grade |
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -3,8 +3,6 @@
 A step that fails records a `problem` in the submission, and the later steps skip it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

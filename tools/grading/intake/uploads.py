@@ -1,7 +1,5 @@
 """Undoes what archiving and uploading do to a program's files. Apply it only to the grader's own copy."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Collection, Iterator

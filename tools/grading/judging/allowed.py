@@ -1,7 +1,5 @@
 """The set of correct outputs of a script, represented as one finite automaton per key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

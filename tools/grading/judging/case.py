@@ -4,8 +4,6 @@ Cases are serialized as JSON for the Gradescope autograder, which has no Daadkvs
 valid UTF-8 become lone surrogates there (PEP 383).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property

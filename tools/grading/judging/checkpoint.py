@@ -1,7 +1,5 @@
 """Running the guarantee checker through a script, up to a given line."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tools.grading.judging.case import Case

@@ -15,8 +15,6 @@ It is only quoted, as a hint:
 | Rust, C++ | the line that reports the failure, and the next one | in the first of them |
 """
 
-from __future__ import annotations
-
 import re
 import signal
 

@@ -3,8 +3,6 @@
 Everything here describes the division of the output that was marked, so that no note contradicts the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import replace
 

@@ -10,8 +10,6 @@ that must be. Each of them costs a division the same. A store's cost is then a s
 sliding minimum find the cheapest divisions in one step per question and position.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Container, Iterator, Sequence

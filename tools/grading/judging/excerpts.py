@@ -1,7 +1,5 @@
 """Choosing the lines of a long script that bear on one fault."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from tools.grading.judging.case import Case

@@ -27,8 +27,6 @@ This allows slightly more than Daadkvs can print: writes to different keys need 
 intermediate server, and a write that was in flight when a link broke may still arrive.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ What all of those alignments agree on is a fact. Where they part, their faults a
 guarantees are checked on the answers that they agree on, and only the first finding about them is reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Describing answers that are missing, extra or malformed. Each message names a script line."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Mapping

@@ -11,8 +11,6 @@ any other answer adds to it. This needs only set operations and reachability, so
 that it misses violations that only a case analysis would show. docs/testing.md lists the rules and the blind spots.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from enum import Enum

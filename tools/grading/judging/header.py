@@ -1,7 +1,5 @@
 """Reading a script's header: the `#:` lines above its first command, which hold settings in TOML."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Marking one run: how much of its output is correct, and what is wrong with the rest."""
 
-from __future__ import annotations
-
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

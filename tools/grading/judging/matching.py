@@ -23,8 +23,6 @@ The test's pattern may allow answers without keys. A bare value then answers any
 next key that may have it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from functools import reduce

@@ -1,7 +1,5 @@
 """The servers, clients and connections at one point of a script, for any implementation of the nine commands."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Set
 from typing import assert_never

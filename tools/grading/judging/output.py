@@ -1,7 +1,5 @@
 """Parsing a program's stdout into lines of the form `key:value`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

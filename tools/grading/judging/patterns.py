@@ -7,8 +7,6 @@ A pattern must fit other scripts too, so it never contains a key or a value of t
 has the form of an answer, because that would hide a bug.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

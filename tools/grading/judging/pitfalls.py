@@ -1,7 +1,5 @@
 """Finding the lines of a script that would cost even Daadkvs points."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from base.system.display import printable

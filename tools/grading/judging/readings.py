@@ -17,8 +17,6 @@ If the program was stopped, its output may end at any question, or in the middle
 are unknown, and violate nothing.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """What the handout promises about scripts. A correct program may fail a script that breaks one of these rules."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import assert_never
 

@@ -3,8 +3,6 @@
 docs/writing-tests.md explains each setting.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

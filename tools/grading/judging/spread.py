@@ -4,8 +4,6 @@
 of these writes, the server holds that write or a newer one. Sets of writes are bit sets.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Set
 from dataclasses import dataclass

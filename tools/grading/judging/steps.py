@@ -14,8 +14,6 @@ that always prints the previous value is therefore told that its answers are sta
 many at the start and one too few at the end.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Container, Iterator
 from functools import cache, partial

@@ -7,8 +7,6 @@ tests/
                       and for one submission in [submissions.ann]
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

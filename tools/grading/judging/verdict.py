@@ -1,7 +1,5 @@
 """Checking a whole run against the guarantees: how the program ended, and what it printed until then."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from base.system.display import capital, printable

@@ -5,8 +5,6 @@ violation proves anything, and even then the wrong answer may be an earlier one.
 *witness*, which is a minimal set of answers that can't all be right.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
 

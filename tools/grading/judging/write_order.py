@@ -1,7 +1,5 @@
 """What is known about the order of writes. Writes are numbered from 0, and a set of writes is a bit set."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 

@@ -1,7 +1,5 @@
 """Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from base.system.display import listed

@@ -6,8 +6,6 @@ run would undo it. That also catches a file that was saved from before the last 
 pass for hand marks.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import Counter, defaultdict

@@ -5,8 +5,6 @@ says who wrote the value, how it reached the server, and which newer write had n
 in which the last put wins, so questions with several correct answers get no explanation.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -6,8 +6,6 @@ printed. Of a long test, it shows the first fault and folds the rest away. Of hi
 It has no advice for the teacher.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

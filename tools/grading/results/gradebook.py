@@ -5,8 +5,6 @@ each student's last mark, and the cells that are known to be no newer: the one t
 earlier grades. Any other cell was changed on the platform. It stays until the mark changes.
 """
 
-from __future__ import annotations
-
 import codecs
 import csv
 import io

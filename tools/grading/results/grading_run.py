@@ -1,7 +1,5 @@
 """Loads the record, adds a run's results, and saves it. A run without `--csv FILE` starts from an empty record."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -5,8 +5,6 @@ the work, and passes to the work's students once a class list names them. A mark
 stays with the work only if nobody else has a claim to it, as when a name was corrected or the list was left out.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Relates the work in a record to a class list that may have changed since it was graded."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

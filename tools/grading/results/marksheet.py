@@ -1,7 +1,5 @@
 """Names and matches all work in a record, and gives each row its mark. Also collects what the teacher should check."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ from. If that is a record, only a run whose record lists the file may replace it
 work of at least as many students. The CSV file and the upload have no stamp, and always have a record.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

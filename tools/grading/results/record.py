@@ -13,8 +13,6 @@ The record also remembers what was written, to tell the teacher's changes from i
 Nothing here changes a file. The fields of these classes are stored data (record_file.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

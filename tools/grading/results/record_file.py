@@ -4,8 +4,6 @@ The file is a JSON object with `version`, the `folder` in which it was written, 
 (typed_json.py). Raise `VERSION` for a change that an earlier release would misread, and convert the earlier versions.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -4,8 +4,6 @@ That release put a copy of the record beside every output, as `.NAME.record`. If
 handed out, its copy went above that folder, as `.pages%marks.csv.record`. A copy counted only while its output existed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The fields of these classes are stored data (record_file.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import stat

@@ -3,8 +3,6 @@
 docs/writing-tests.md lists the JSON fields.
 """
 
-from __future__ import annotations
-
 import csv
 import html
 import io

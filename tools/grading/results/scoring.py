@@ -1,7 +1,5 @@
 """Running every submission on every test, and adding the marks up to scores."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

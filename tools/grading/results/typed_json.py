@@ -4,8 +4,6 @@ An object may lack the fields that have defaults, and its unknown fields are ign
 field was added or removed. An enum is stored by name, and a path relative to a folder, which may then be moved.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import is_dataclass
 from enum import Enum

@@ -8,8 +8,6 @@ After that, CMake downloads the project's dependencies again, and first deletes 
 part of the copy.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -13,8 +13,6 @@ A run in a busy loop needs its core until the timeout. The remaining jobs of suc
 started.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -14,8 +14,6 @@ read-only, and reported.
 Writes reach the disk only in the paths that the view shares, and in the run's own folder, which the worker resets.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -4,8 +4,6 @@ Folders may be nested to any depth. `os.walk`, `Path.rglob`, `shutil.rmtree` and
 some or all versions of Python, so use the functions here instead.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

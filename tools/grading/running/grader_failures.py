@@ -3,8 +3,6 @@
 They become a submission's `problem` or an error with status 2, and never a mark or a violation.
 """
 
-from __future__ import annotations
-
 import errno
 import tempfile
 import traceback

@@ -1,7 +1,5 @@
 """Recognizes the errors that come from a difference between the sandbox and the author's shell."""
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

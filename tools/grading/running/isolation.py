@@ -11,8 +11,6 @@ Other systems have no namespaces, and the functions that merely set a process at
 | user | an ordinary user can create the others |
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

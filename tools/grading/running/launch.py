@@ -1,7 +1,5 @@
 """The forked side of the sandbox: gate, init, and the process that becomes the program. See sandbox.py."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

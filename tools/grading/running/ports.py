@@ -17,8 +17,6 @@ If step 2 is impossible (on macOS, under gVisor, or with net.ipv4.tcp_rfc1337), 
 socket that a run binds to each port. A server that is restarted within the run still fails without that option.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

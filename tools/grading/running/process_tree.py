@@ -10,8 +10,6 @@ Without /proc (on macOS), nothing is measured, and `ps` finds the processes to k
 an orphan escapes if it has also left its session.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """What to run in the sandbox, with which limits and input, and what came of it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path

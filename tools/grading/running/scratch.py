@@ -4,8 +4,6 @@ The folder is locked with flock while it is in use. Its file `checkout` names th
 This module needs no installed packages, because `cleanup` must work without them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -4,8 +4,6 @@ A folder such as `~/.pyenv` or a virtual environment is an *installation*: its p
 any other `bin`, such as the home folder, holds its owner's files, so only its conventional subfolders are software.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

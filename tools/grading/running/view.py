@@ -12,8 +12,6 @@ In `test`, students run their own programs, so the view starts with the whole ma
 mounted at the project's own path, where the absolute paths in the files of CMake and other tools lead.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

@@ -5,8 +5,6 @@ belong to the current program. It is a fresh interpreter with few imports, becau
 master inherits its memory.
 """
 
-from __future__ import annotations
-
 import gc
 import io
 import os

@@ -4,8 +4,6 @@ Every change to a file updates its ctime, which a program can't set. A file that
 `lstat` per run, however large it is.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

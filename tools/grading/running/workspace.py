@@ -10,8 +10,6 @@ PID/.home/         HOME in `test`, with links to the files of the real one, unle
 shell.
 """
 
-from __future__ import annotations
-
 import errno
 import gc
 import os

@@ -1,7 +1,5 @@
 """The terminal brackets pastes whenever the prompt will read them, and only then."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

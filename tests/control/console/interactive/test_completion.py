@@ -1,7 +1,5 @@
 """Suggestions and hints for a partly typed line."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

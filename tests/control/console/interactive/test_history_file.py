@@ -1,7 +1,5 @@
 """The prompt's history file, as other editors save it or a full disk leaves it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The interactive commands `why`, `run`, `step`, `report` and `reset`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The line editor: key bindings, completion, hints, history and pasting."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

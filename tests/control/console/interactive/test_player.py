@@ -1,7 +1,5 @@
 """`--show`, and the tour that `make run` shows with it."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """The prompt on a pseudo-terminal, with the line editor and without it (TERM=dumb)."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

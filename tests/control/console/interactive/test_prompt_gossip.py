@@ -1,7 +1,5 @@
 """`run FILE` and `step FILE` hold gossip back as a piped file does, and the prompt says so."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

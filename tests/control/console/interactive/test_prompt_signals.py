@@ -1,7 +1,5 @@
 """Ctrl-C, other signals and a closed terminal at the prompt."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What becomes of the keys after `run` and `step`, whether they are typed in time, typed ahead or pasted."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

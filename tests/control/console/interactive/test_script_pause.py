@@ -1,7 +1,5 @@
 """Ctrl-C during a command of `run` or `step`, which has a grace period in which to finish."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

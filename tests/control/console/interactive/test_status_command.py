@@ -1,7 +1,5 @@
 """The `status` command on a live cluster."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

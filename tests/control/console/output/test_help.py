@@ -1,7 +1,5 @@
 """The `help` command and its texts."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`--json`: one reply per line, events in between, and everything valid under docs/json.schema.json."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

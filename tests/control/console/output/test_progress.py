@@ -1,7 +1,5 @@
 """The progress bar of a long script, and the wait indicator of a slow command."""
 
-from __future__ import annotations
-
 import os
 import queue
 import signal

@@ -1,7 +1,5 @@
 """Tests for the tables that `status` shows."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

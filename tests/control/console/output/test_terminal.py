@@ -1,7 +1,5 @@
 """What the terminal driver does behind our back: it cuts long lines, and a shell resets its mode."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The command `versions`, at the prompt and with `--json`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

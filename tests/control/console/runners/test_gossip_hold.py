@@ -1,7 +1,5 @@
 """Gossip is held back until the input pauses, and a program can pause and resume it."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

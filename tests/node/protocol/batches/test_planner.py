@@ -1,7 +1,5 @@
 """The sizes of batches after discards."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from hypothesis import given

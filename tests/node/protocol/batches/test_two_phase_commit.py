@@ -1,7 +1,5 @@
 """Batches within one process: which commands they accept, and what committing and discarding them does."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

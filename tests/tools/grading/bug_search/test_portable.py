@@ -1,7 +1,5 @@
 """Making a script unambiguous for every implementation."""
 
-from __future__ import annotations
-
 from control.language.grammar import parse
 from tools.grading.bug_search.portable import make_portable
 

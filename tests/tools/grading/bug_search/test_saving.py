@@ -1,7 +1,5 @@
 """Saving a finding replaces neither another script nor a user's file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The search and its reports, on small real programs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

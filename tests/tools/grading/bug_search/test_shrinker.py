@@ -1,7 +1,5 @@
 """Random scripts find each typical bug, and the shrinker makes them short."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import islice
 

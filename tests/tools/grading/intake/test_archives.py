@@ -1,7 +1,5 @@
 """Unpacking stays within the target folder and the size limit."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Splitting Canvas and Moodle bulk downloads, and naming submissions."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The build and start commands in docs/grading.md work, even for a project in a subfolder."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

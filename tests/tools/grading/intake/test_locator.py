@@ -1,7 +1,5 @@
 """Finding the program in a submission, however it was packaged."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

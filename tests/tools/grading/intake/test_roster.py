@@ -1,7 +1,5 @@
 """Reading class lists and matching their students with submissions."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Sequence

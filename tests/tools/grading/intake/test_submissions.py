@@ -1,7 +1,5 @@
 """Building and starting submissions, and reporting why that fails."""
 
-from __future__ import annotations
-
 import csv
 import json
 import os

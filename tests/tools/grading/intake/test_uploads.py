@@ -1,7 +1,5 @@
 """A program's mark doesn't depend on how it was uploaded."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

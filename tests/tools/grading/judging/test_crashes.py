@@ -1,7 +1,5 @@
 """Finding the cause of a failure in the stderr of common languages."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

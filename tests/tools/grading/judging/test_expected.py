@@ -1,7 +1,5 @@
 """The correct outputs of a script: by Daadkvs's semantics, with any winner of a conflict, or from a given output."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import Any

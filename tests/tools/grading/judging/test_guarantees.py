@@ -1,7 +1,5 @@
 """The guarantee checker names each violation, and accepts every correct design."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import islice, product
 from random import Random

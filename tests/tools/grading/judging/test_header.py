@@ -1,7 +1,5 @@
 """The settings in a script's header are applied, or else the test is an error."""
 
-from __future__ import annotations
-
 import pytest
 from support.grades import SCRIPT, grade, hand_in
 

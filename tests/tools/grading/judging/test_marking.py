@@ -1,7 +1,5 @@
 """Feedback that names the bug: unmatched lines, leaks and divergence."""
 
-from __future__ import annotations
-
 import cProfile
 import re
 from random import Random

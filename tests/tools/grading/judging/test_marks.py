@@ -1,7 +1,5 @@
 """The programs in tests/submissions/mistakes.py get the marks listed in marks.toml."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Matching output lines to commands, and the marks that result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from random import Random

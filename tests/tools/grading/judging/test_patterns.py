@@ -1,7 +1,5 @@
 """Suggesting a pattern for a program whose only problem is its output format."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 

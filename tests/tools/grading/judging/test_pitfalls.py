@@ -1,7 +1,5 @@
 """No test fails a correct program because of how it is written, whatever its `check` is."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

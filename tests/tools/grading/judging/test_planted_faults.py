@@ -1,7 +1,5 @@
 """Feedback names a fault that was planted in a correct output of a ready-made test, and claims nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple

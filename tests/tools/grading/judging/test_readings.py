@@ -1,7 +1,5 @@
 """Dividing an output into answers for the guarantee checker."""
 
-from __future__ import annotations
-
 import cProfile
 
 import pytest

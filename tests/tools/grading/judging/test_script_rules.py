@@ -1,7 +1,5 @@
 """Finding the lines of a test that a correct implementation of the handout need not handle."""
 
-from __future__ import annotations
-
 import pytest
 from support.cases import case
 

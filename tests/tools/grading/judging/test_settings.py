@@ -1,7 +1,5 @@
 """Validation of grading settings."""
 
-from __future__ import annotations
-
 import pytest
 
 from tools.grading.judging.settings import CaseSettings, SettingError, parse_settings

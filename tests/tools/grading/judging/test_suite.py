@@ -1,7 +1,5 @@
 """Reading a folder of tests."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

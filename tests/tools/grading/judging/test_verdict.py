@@ -1,7 +1,5 @@
 """Checking a run that hung, crashed or printed in the wrong place."""
 
-from __future__ import annotations
-
 import signal
 from itertools import islice
 

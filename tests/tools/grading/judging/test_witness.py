@@ -1,7 +1,5 @@
 """A run's finding about the guarantees is its first, and a minimal set of answers that can't all be right."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from random import Random
 

@@ -1,7 +1,5 @@
 """What the teacher is told about marks that may mislead."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

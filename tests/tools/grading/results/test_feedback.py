@@ -1,7 +1,5 @@
 """The feedback page explains wrong answers, and is valid whatever a program prints."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Results stay usable in spreadsheets and on GitHub."""
 
-from __future__ import annotations
-
 import csv
 from pathlib import Path
 

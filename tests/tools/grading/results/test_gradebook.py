@@ -1,7 +1,5 @@
 """Writing grades back into Canvas and Moodle exports."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """In generated classes with awkward names, a gradebook cell has its own student's grade, or is listed as unchanged."""
 
-from __future__ import annotations
-
 import csv
 import html
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Sequences of real runs. test_record.py has the invariant; these show the command line, and what it leaves out."""
 
-from __future__ import annotations
-
 import csv
 import json
 import os

@@ -6,8 +6,6 @@ the test has its own model.
 A submission here is the output that its program would print, so no process is needed. test_outputs.py runs programs.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import os

@@ -1,7 +1,5 @@
 """Names and messages in the CSV and JUnit formats."""
 
-from __future__ import annotations
-
 import csv
 import shutil
 import subprocess

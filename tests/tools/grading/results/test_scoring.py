@@ -1,7 +1,5 @@
 """Rounding costs nobody a mark."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Relocation changes only whole paths, only in CMake's own files, and never through a link."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from support.grades import hand_in

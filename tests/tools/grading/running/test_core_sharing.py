@@ -1,7 +1,5 @@
 """Idle runs make room for others, and that changes no result."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Nothing that a run writes reaches another run or stays on the disk."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

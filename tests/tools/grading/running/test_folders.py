@@ -1,7 +1,5 @@
 """Folders with very long paths or without permissions."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A failure of the machine or of the grader is an error with status 2, and never a verdict on a program."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """With `per_line`, the time in which the grader holds back input is bounded, and not charged to the program."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A mark depends neither on namespaces nor on the connections that earlier runs have left."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from pathlib import Path

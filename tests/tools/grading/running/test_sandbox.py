@@ -1,7 +1,5 @@
 """The standard streams, user and limits of a graded program."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What an isolated run sees of the files on the machine."""
 
-from __future__ import annotations
-
 import os
 import sys
 import venv

@@ -1,7 +1,5 @@
 """Repairing a worker's copy of a submission."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

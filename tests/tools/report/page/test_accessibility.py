@@ -1,7 +1,5 @@
 """Browser tests for the report's accessibility."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Browser tests that the report shows a batch as the script has it, one line after another."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

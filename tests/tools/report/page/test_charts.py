@@ -1,7 +1,5 @@
 """Browser tests for the report's charts."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Browser tests for vector clocks and concurrent writes in the report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Browser tests for the report's explanation panel and tooltips."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

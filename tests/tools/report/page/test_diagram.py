@@ -1,7 +1,5 @@
 """Browser tests for the interactive space-time diagram."""
 
-from __future__ import annotations
-
 import re
 import xml.etree.ElementTree as ElementTree
 from pathlib import Path

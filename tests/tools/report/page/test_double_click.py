@@ -1,7 +1,5 @@
 """Browser tests for double clicks in the report."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

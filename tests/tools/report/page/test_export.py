@@ -1,7 +1,5 @@
 """Browser tests for printing the report and saving its diagram."""
 
-from __future__ import annotations
-
 import re
 import xml.etree.ElementTree as ElementTree
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Browser tests for the report's layout, checked by geometry: nothing may overlap or be cut off."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

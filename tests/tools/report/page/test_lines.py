@@ -1,7 +1,5 @@
 """Browser tests for what the report shows at each line of a script, and under a filter."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Browser tests for the lists and values that a report shortens."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

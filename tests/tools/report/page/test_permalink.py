@@ -1,7 +1,5 @@
 """Browser tests for the report's URL fragment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

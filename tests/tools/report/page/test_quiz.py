@@ -1,7 +1,5 @@
 """Browser tests for the "predict first" quiz."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """Browser tests for siblings in the report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

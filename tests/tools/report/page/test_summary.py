@@ -1,7 +1,5 @@
 """Browser tests for the report's header."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Browser tests for the report's menu, search and filters."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

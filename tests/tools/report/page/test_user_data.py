@@ -1,7 +1,5 @@
 """Browser tests for unusual keys and values in the report."""
 
-from __future__ import annotations
-
 import html
 import xml.etree.ElementTree as ElementTree
 from pathlib import Path

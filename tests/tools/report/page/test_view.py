@@ -1,7 +1,5 @@
 """Browser tests for selecting events and stepping through a run."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

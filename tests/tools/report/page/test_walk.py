@@ -1,7 +1,5 @@
 """Random walks over the controls of a report, during its quiz and after it. `--seeds` runs more of them."""
 
-from __future__ import annotations
-
 import random
 import re
 from pathlib import Path
