@@ -1,6 +1,6 @@
 """Assemble the self-contained HTML report from a timeline and the files in page/.
 
-The report embeds its only library, D3 7.9.0. Timeline libraries draw neither arrows nor partitions, and a UI framework
+The report embeds its only library, D3 7.9.2. Timeline libraries draw neither arrows nor partitions, and a UI framework
 would be larger than the code that it replaced. The events are stored by column and compressed (packing.py), and only
 the visible part is drawn.
 """
@@ -50,7 +50,7 @@ def _page(title: str, runs: list[str], timeline: RunTimeline) -> str:
         "{{diagram-style}}": _asset("diagram.css"),
         "{{page-style}}": "".join(map(_asset, STYLES)),
         "{{data}}": "\n".join(f'<script type="text/plain" class="run">{run}</script>' for run in runs),
-        "{{d3}}": _asset("d3.v7.9.0.min.js"),
+        "{{d3}}": _asset("d3.v7.9.2.min.js"),
         "{{script}}": "\n".join(['"use strict";', *map(_module, _module_order())]),
     }
     return re.sub(r"{{[a-z0-9-]+}}", lambda match: substitutions[match[0]], template)
