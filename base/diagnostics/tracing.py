@@ -272,8 +272,11 @@ def read_run(folder: Path) -> dict[str, list[TraceEvent]]:
 
 def stream_run(folder: Path) -> dict[str, Iterator[TraceEvent]]:
     """Return a lazy iterator over each process's events. Raises TraceError, also during iteration."""
-    if not folder.is_dir():
-        raise TraceError(f"{folder}: no such folder")
+    try:
+        os.scandir(folder).close()
+    except OSError as error:
+        reason = error.strerror if isinstance(error, PermissionError) else "no such folder"
+        raise TraceError(f"{folder}: {reason}") from error
     traces: dict[str, Iterator[TraceEvent]] = {}
     is_empty = True
     for path in files_in(folder):

@@ -23,7 +23,7 @@ from typing import NamedTuple
 from base.formats.delta import largest_timestamp_in
 from base.formats.wal import BLOCK_BYTES, Progress, Scan, StorageError
 from base.system.display import escape_surrogates
-from base.system.files import IN_USE_REMEDY, Lock, check_owner, sync_path
+from base.system.files import IN_USE_REMEDY, Lock, check_owner, exists, sync_path
 
 TIMESTAMP_BYTES = 16 << 10
 """How much is logged between two records of the largest timestamp. A smaller store needs none."""
@@ -158,7 +158,7 @@ def folder_of(stores: Path, server_id: int) -> Path:
 
 def holds_store(folder: Path) -> bool:
     """Check whether a server's folder exists and isn't empty. Raises OSError."""
-    return folder.is_dir() and any(folder.iterdir())
+    return exists(folder) and folder.is_dir() and any(folder.iterdir())
 
 
 @contextmanager

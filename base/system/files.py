@@ -111,6 +111,17 @@ def has_free_space(folder: Path, size: int) -> bool:
     return usage.free >= size or not usage.total
 
 
+def exists(path: Path) -> bool:
+    """Check whether a path leads anywhere. Unlike `Path.exists`, raise PermissionError if that can't be told."""
+    try:
+        path.stat()
+    except PermissionError:
+        raise
+    except OSError:
+        return False
+    return True
+
+
 def make_folder(path: Path, sync: bool) -> None:
     """Create a directory and its parents; with *sync*, durably. Raises OSError."""
     missing = [folder for folder in (path, *path.parents) if not folder.exists()]

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from base.environment import ROOT
 from base.system.display import listed
+from base.system.files import exists
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,
@@ -248,7 +249,7 @@ def _attempt[T](step: Callable[[Submission, T], Submission], submission: Submiss
 def _unpack(submission: Submission, scratch: Path) -> Submission:
     """Copy a submission into a new folder below *scratch*, and find the folder of its program."""
     origin = submission.origin
-    if origin is None or not origin.exists():
+    if origin is None or not exists(origin):
         raise SubmissionError("no such submission")
     with folders.new_folder(scratch) as folder:
         root = folder / "copy"

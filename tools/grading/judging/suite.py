@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
 from base.formats.commands import STANDARD_NAMES, Command, UnsupportedCommandError
+from base.system.files import exists
 from base.system.output_file import write_file
 from base.system.text import NotTextError, TooLargeError, clean, read_file
 from checking.outcomes.plan import make_plan
@@ -122,11 +123,11 @@ def _find_files(folder: Path) -> _Files:
 
 
 def _entries(folder: Path) -> list[Path]:
-    """List a folder without its hidden files. Raises SuiteError."""
+    """List a folder without its hidden files and broken links. Raises SuiteError."""
     try:
-        return sorted(path for path in folder.iterdir() if not path.name.startswith("."))
+        return [path for path in sorted(folder.iterdir()) if not path.name.startswith(".") and exists(path)]
     except OSError as error:
-        raise SuiteError(f"{folder}: {error.strerror}") from error
+        raise SuiteError(f"{error.filename}: {error.strerror}") from error
 
 
 def _has_commands(path: Path) -> bool:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from base.system.files import exists
 from control.output_paths import OutputError
 
 
@@ -34,7 +35,7 @@ def convert(data: dict[str, Any], file: Path, csv: Path) -> dict[str, Any]:
     """
     csvs = (output for output in data["outputs"] if output["form"] == "csv")
     tables_of = {Path(os.path.normpath(file.parent / output["path"])): output["tables"] for output in csvs}
-    others = [path for path in tables_of if path.exists()]
+    others = [path for path in tables_of if exists(path)]
     if others and csv not in tables_of and file not in records_of(csv):
         raise OutputError(f"{os.path.relpath(csv)}: the other outputs belong to --csv {os.path.relpath(others[0])}")
     tables: list[Any] = tables_of.get(csv) or next(iter(tables_of.values()), [])  # The file may have been moved.

@@ -45,11 +45,12 @@ def copy(source: Path, target: Path, exclude: Path | None = None, link_environme
         source, target = remaining.pop()
         create(target)
         for path in source.iterdir():
-            if path.is_symlink() or path.is_file():
+            mode = path.lstat().st_mode  # `is_file` would hide a PermissionError
+            if stat.S_ISLNK(mode) or stat.S_ISREG(mode):
                 copy_entry(path, target / path.name)
             elif link_environments and is_only_environment(path):
                 (target / path.name).symlink_to(path)
-            elif path.is_dir() and path != exclude:
+            elif stat.S_ISDIR(mode) and path != exclude:
                 remaining.append((path, target / path.name))
 
 

@@ -1,0 +1,39 @@
+"""A file that the grader may not reach is reported, and never taken for a missing one."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.grades import SCRIPT, hand_in
+
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")]
+
+WITHOUT_PRIVILEGES = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if os.geteuid() == 0 else ()
+GRADE = ("grade", "tests", "--no-namespaces", "--submissions")
+
+
+@pytest.mark.parametrize(
+    ("locked", "command", "expected"),
+    [
+        ("ann/lib", (*GRADE, "ann"), "store.py can't be read: Permission denied"),
+        ("away", (*GRADE, "bob"), "bob can't be read: Permission denied"),
+        ("tests", (*GRADE, "ann"), "error: tests/one.txt: Permission denied"),
+        ("hidden", (*GRADE, "ann"), "error: tests/two.txt: Permission denied"),
+        ("away", ("report", "away/bob"), "error: away/bob: Permission denied"),
+    ],
+    ids=["folder of a submission", "linked submission", "tests", "linked test", "trace"],
+)
+def test_cause_is_named(tmp_path: Path, locked: str, command: tuple[str, ...], expected: str) -> None:
+    programs = {"ann/master.py": "import lib.store\n", "ann/lib/store.py": "", "away/bob/master.py": ""}
+    hand_in(tmp_path, {"tests/one.txt": SCRIPT, "hidden/two.txt": SCRIPT, **programs})
+    (tmp_path / "tests/two.txt").symlink_to("../hidden/two.txt")
+    (tmp_path / "bob").symlink_to("away/bob")
+    (tmp_path / locked).chmod(0o644)  # as after `chmod -R 644`: it can be listed, but not entered
+    argv = [*WITHOUT_PRIVILEGES, sys.executable, ROOT / "daadkvs.py", *command]
+    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS)
+    (tmp_path / locked).chmod(0o755)
+    assert expected in done.stdout + done.stderr
