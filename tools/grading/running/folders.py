@@ -1,7 +1,7 @@
 """Copies and removes folders with whatever students and their programs have put into them.
 
-Folders may be nested to any depth. `os.walk`, `Path.rglob`, `shutil.rmtree` and `mkdir(parents=True)` are recursive in
-some or all versions of Python, so use the functions here instead.
+Folders may be nested to any depth. `shutil.copytree` and `mkdir(parents=True)` are recursive, and `shutil.rmtree` keeps
+a file open for each level, so use the functions here instead.
 """
 
 import errno
@@ -174,8 +174,7 @@ def remove(folder: Path) -> None:
         folder.unlink()
         return
     _flatten(folder)
-    with suppress(RecursionError):  # A part of it could not be flattened.
-        shutil.rmtree(folder, ignore_errors=True)
+    shutil.rmtree(folder, ignore_errors=True)
 
 
 def vacate(path: Path) -> None:
