@@ -148,3 +148,18 @@ def test_gossip_is_named_only_if_nothing_else_can_have_moved_the_write() -> None
     assert [blames_gossip(server, 8) for server in range(3)] == [False, False, True]
     tracker.replication_failed(Command("stabilize"))
     assert not blames_gossip(0, 7)
+
+
+def test_server_that_died_in_a_stabilize_may_have_passed_the_write_on() -> None:
+    tracker = make_tracker((2,), gossiped_until=7)
+    tracker.done(PUT, Stored(0, 7), "line 1")
+    tracker.died(0)
+    tracker.done(Command("stabilize"), Done(), "line 2")
+    assert "background gossip" not in " ".join(why_answered(tracker, Value(b"v", 2, 7)))
+
+
+def test_interrupted_kill_is_a_kill() -> None:
+    tracker = make_tracker((0, 2), {1: None, 2: None})
+    tracker.done(PUT, Stored(0, 7), "line 1")
+    tracker.interrupted(Command("killServer", (0,)), "line 2")
+    assert tracker.why(GET, HERE)[-1] == "Server 0 had the write, but had been killed (line 2)."

@@ -164,3 +164,17 @@ def test_script_that_needs_a_free_choice(tmp_path: Path, check: str, outputs: di
     suite = read_suite(hand_in(tmp_path, {"one.txt": script, **outputs}))
     assert len(suite.cases) == 1
     assert [" line 6 " in warning for warning in suite.warnings] == [True] * (check == "guarantees")
+
+
+def test_doubt_about_the_program_withholds_only_a_partial_mark() -> None:
+    submission = Submission("ann", doubts=("a/master.py was used, but it also has b/c/master.py",))
+    right, _ = assess(RunResult(cases.CORRECT, b"", "ended"))
+    wrong, _ = assess(RunResult(cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1), b"", "ended"))
+    assert (doubt(submission, [right]), doubt(submission, [wrong])) == ("", submission.doubts[0])
+    assert [*concerns(submission, [right])] == [*concerns(submission, [wrong])] == [*submission.doubts]
+
+
+def test_missing_package_may_be_the_fault_of_the_setup() -> None:
+    first_answer = cases.CORRECT.splitlines(keepends=True)[0]
+    _, found = assess(RunResult(first_answer, b"ModuleNotFoundError: No module named 'grpc'\n", "ended"))
+    assert any(one.startswith("the setup may be at fault.") and "grpc" in one for one in found)
