@@ -104,8 +104,9 @@ def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("system", ["/opt", "/usr/src", "/usr/local"])
 def test_course_in_a_system_folder(tmp_path: Path, system: str) -> None:
     require_namespaces()
-    if not os.path.isdir(system) or any(Path(path).resolve().is_relative_to(system) for path in (sys.executable, ROOT)):
-        pytest.skip(f"the test covers {system}")
+    python = Path(sys.base_prefix).resolve()
+    if not os.path.isdir(system) or python == Path(system) or Path(ROOT).is_relative_to(system):
+        pytest.skip(f"not applicable: the test would cover {system}, which is missing or has Python or the checkout")
     shown = ["jdk/bin/java", "jdk/lib/x", "jdk/release", "java/release", "share/x", "tools/on-path", "jars/named.jar"]
     shown += ["gradle/8/bin/gradle", "gradle/8/lib/x"]
     hidden = ["course/marks.csv", "exam/tests/one.txt", "exam/lib/x", "marks.csv", "jars/notes"]
@@ -113,7 +114,10 @@ def test_course_in_a_system_folder(tmp_path: Path, system: str) -> None:
     (root / "java").symlink_to(hand_in(root / "jdk", {}).name)
     create(root, *shown, *hidden)
     (root / "tools/gradle").symlink_to(f"{system}/gradle/8/bin/gradle")
-    wrapper = [*UNSHARE, "sh", "-ec", f'mount --bind "$0" {system}; cd {system}/course; exec "$@"', str(root)]
+    cover = f'mount --rbind "$0" {system}; cd {system}/course; exec "$@"'
+    if python.is_relative_to(system):
+        cover = f'mount --bind "{python}" "{hand_in(root / python.relative_to(system), {})}"; {cover}'
+    wrapper = [*UNSHARE, "sh", "-ec", cover, str(root)]
     paths = ([Path(system, name) for name in names] for names in (shown, hidden))
     options = ["--master", f"env JAR={system}/jars/named.jar ./master"]
     check_view(root / "course/tests", *paths, *options, wrapper=wrapper, PATH=f"{system}/tools:{os.environ['PATH']}")
