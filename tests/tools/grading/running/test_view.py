@@ -105,7 +105,9 @@ def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
 def test_course_in_a_system_folder(tmp_path: Path, system: str) -> None:
     require_namespaces()
     python = Path(sys.base_prefix).resolve()
-    if not os.path.isdir(system) or python == Path(system) or Path(ROOT).is_relative_to(system):
+    links = [path.readlink() for path in Path(sys.executable).parent.glob("python*") if path.is_symlink()]
+    needed = [Path(ROOT), *(link for link in links if not link.is_relative_to(python))]
+    if not os.path.isdir(system) or python == Path(system) or any(path.is_relative_to(system) for path in needed):
         pytest.skip(f"not applicable: the test would cover {system}, which is missing or has Python or the checkout")
     shown = ["jdk/bin/java", "jdk/lib/x", "jdk/release", "java/release", "share/x", "tools/on-path", "jars/named.jar"]
     shown += ["gradle/8/bin/gradle", "gradle/8/lib/x"]
