@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from support.batches import PADDING
+from support.privileges import IS_ROOT, WITHOUT_PRIVILEGES
 
 from control.data_directory import DataDirectory
 from scripts.dev.driver import ROOT, MasterProcess, Result, run, wait_until
@@ -32,7 +33,6 @@ def works(*command: str) -> bool:
         return False
 
 
-IS_ROOT = os.geteuid() == 0
 needs_loop = pytest.mark.skipif(
     os.environ.get(IN_NAMESPACE) == "user" or not shutil.which("mkfs.ext4"),
     reason="loop devices require root and mkfs.ext4",
@@ -40,8 +40,6 @@ needs_loop = pytest.mark.skipif(
 needs_permissions = pytest.mark.skipif(
     IS_ROOT and not shutil.which("setpriv"), reason="setpriv is needed to drop root's capabilities"
 )
-WITHOUT_PRIVILEGES = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if IS_ROOT else ()
-"""Without capabilities, root is subject to file permissions."""
 
 
 class Disks:

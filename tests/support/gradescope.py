@@ -1,7 +1,6 @@
 """Run the packed autograder in the folder layout that Gradescope documents."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -11,9 +10,8 @@ from typing import Any
 
 from scripts.dev.driver import LIMIT_SECONDS
 from support.grades import grade, like_docker
+from support.privileges import IS_ROOT
 from tools.grading.intake.interpreters import base_python
-
-IS_ROOT = os.geteuid() == 0
 
 
 def start(

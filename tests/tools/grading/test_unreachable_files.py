@@ -1,18 +1,17 @@
 """A file that the grader may not reach is reported, and never taken for a missing one."""
 
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 from support.grades import SCRIPT, hand_in
+from support.privileges import WITHOUT_PRIVILEGES
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")]
 
-WITHOUT_PRIVILEGES = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if os.geteuid() == 0 else ()
 GRADE = ("grade", "tests", "--no-namespaces", "--submissions")
 
 
