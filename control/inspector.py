@@ -17,10 +17,13 @@ from vector_clock import Context, VectorClock
 class Inspector:
     """Queries the servers and clients of one run."""
 
-    def __init__(self, members: Membership, supervisor: Supervisor, gossiped_until: Callable[[], int]) -> None:
+    def __init__(
+        self, members: Membership, supervisor: Supervisor, has_gossip: bool, gossiped_until: Callable[[], int]
+    ) -> None:
         self._members = members
         self._supervisor = supervisor
         self.overview = members.overview
+        self.has_gossip = has_gossip
         self.gossiped_until = gossiped_until
         """Returns a timestamp: background gossip has moved no write with a later one."""
 

@@ -7,6 +7,7 @@ both forms, so that the tools never parse text.
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from typing import Any, Literal, NamedTuple
 
 from base.diagnostics import tracing
@@ -63,6 +64,15 @@ def record_problem(kind: Literal["error", "warning"], problem: TracedProblem) ->
 
 
 # -- reading -----------------------------------------------------------------------------------------------
+
+
+def has_gossip(options: Sequence[str]) -> bool:
+    """Return whether the options in a `run` event leave gossip on. They may be abbreviated, and the last one counts."""
+    interval = 1.0
+    for word, value in pairwise(part for option in options for part in option.split("=", 1)):
+        if word.startswith("--g") and "--gossip-interval".startswith(word):
+            interval = float(value)
+    return interval > 0
 
 
 def read_command(details: Mapping[str, Any]) -> TracedCommand:

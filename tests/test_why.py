@@ -27,7 +27,7 @@ def reported(trace: Path) -> Explanations:
     return {operation.line: operation.why for operation in build_timeline(read_run(trace)).operations}
 
 
-def check(lines: list[str], live: Explanations, report: Explanations) -> set[str]:
+def check(lines: list[str], live: Explanations, report: Explanations, has_gossip: bool) -> set[str]:
     """Check the explanations of a run and of its report. Return the kinds of sentences that they have."""
     kinds = set()
     for get in gets_of(lines):
@@ -35,7 +35,7 @@ def check(lines: list[str], live: Explanations, report: Explanations) -> set[str
             check_failed_get(get, report[get.line])
             check_failed_get(get, live.get(get.line, report[get.line]))
             continue
-        kinds |= check_get(get, report[get.line]) | check_get(get, live[get.line], is_live=True)
+        kinds |= check_get(get, report[get.line], has_gossip) | check_get(get, live[get.line], has_gossip, is_live=True)
         if SPREAD not in lines or not (get.world.killed or get.world.losses):
             assert live[get.line] == report[get.line]
     return kinds
@@ -61,8 +61,8 @@ def has_converged(run: Run) -> bool:
 
 def explained_in_json(lines: list[str], folder: Path) -> Explanations:
     found = {}
-    options = "--fsync=never", f"--trace={folder / 'trace'}"
-    with Run(*options, gossip_interval=0.01, data_dir=folder / "stores", trace=False) as run:
+    options = "--fsync=never", f"--trace={folder / 'trace'}", f"--gossip={0.01 * (SPREAD in lines)}"  # abbreviated
+    with Run(*options, data_dir=folder / "stores", trace=False) as run:
         run.pause_gossip()
         for number, line in enumerate(lines, 1):
             answers = run.script(line, check=False)
@@ -82,7 +82,7 @@ def test_json(tmp_path: Path) -> None:
     for seed, comments in enumerate([(), (SPREAD,), (WIPE, SPREAD), (WIPE,)], start=5):
         lines, folder = random_script(seed, 250, comments), tmp_path / str(seed)
         live, report = explained_in_json(lines, folder), reported(folder / "trace")
-        kinds |= check(lines, live, report)
+        kinds |= check(lines, live, report, has_gossip=SPREAD in lines)
         check_puts(lines, report)
     assert kinds == set(why_oracle.SENTENCES), "the scripts should lead to every sentence"
 
@@ -93,7 +93,7 @@ def test_batches(tmp_path: Path) -> None:
         answers = run.script("\n".join(lines), check=False)
     assert count_batches(tmp_path)
     report = reported(tmp_path)
-    check(lines, report | {answer.line: list(answer.why) for answer in answers if answer.why}, report)
+    check(lines, report | {answer.line: list(answer.why) for answer in answers if answer.why}, report, has_gossip=False)
 
 
 def test_prompt(tmp_path: Path) -> None:
@@ -110,7 +110,7 @@ def test_prompt(tmp_path: Path) -> None:
             result = f"returned {get.answer}" if get.answer else "failed"
             assert shown[0] == f"~/script: line {get.line}: get {get.client} {get.key} {result}."
             assert not get.answer or live[get.line].pop() == "Gossip was held, because a script had not ended."
-    check(lines, live, reported(tmp_path / "trace"))
+    check(lines, live, reported(tmp_path / "trace"), has_gossip=True)
 
 
 @pytest.mark.parametrize(("browser", "seed"), [("chromium", 7), ("firefox", 9)])
@@ -127,4 +127,4 @@ def test_play(browser: str, seed: int, tmp_path_factory: pytest.TempPathFactory,
                 live[get.line] = texts(page, "#query p")[1:]
     with Run(f"--trace={folder / 'trace'}", gossip_interval=0, trace=False) as run:
         run.script("\n".join(lines), check=False)
-    check(lines, live, reported(folder / "trace"))
+    check(lines, live, reported(folder / "trace"), has_gossip=False)

@@ -14,7 +14,8 @@ from typing import NamedTuple
 from base.formats.commands import Command
 from base.formats.omissions import abridged
 from base.system.display import SHOWN_BYTES, capital, listed, shown
-from control.why.whereabouts import Cite, HeldWrite, Wanted, Whereabouts, in_line, line_of, locate, locate_dependency
+from control.why import whereabouts
+from control.why.whereabouts import Cite, HeldWrite, Wanted, Whereabouts, in_line, line_of, list_servers, locate
 from vector_clock import VectorClock, Version, rank
 
 MAX_LOSERS = 5
@@ -41,6 +42,8 @@ class GetFacts:
     dependency: Dependency | None
     asked: list[tuple[int, HeldWrite | None]]
     """The servers that the client tried, in order, and the write that each held."""
+    not_asked: Sequence[int] = ()
+    """The client's servers after the one whose answer it accepted."""
     gossiped_from: int | None = None
     """The server that accepted the put of the answer, if only background gossip can have brought it from there."""
     cite: Cite = line_of
@@ -96,7 +99,7 @@ def explain(facts: GetFacts) -> Iterator[str]:
         if found.was_delivered or found.running.keys() & asked:  # nothing had kept it from those servers
             return
         if _is_last_writer_wins():
-            yield from locate_dependency(found, facts.key, facts.dependency.timestamp, asked, facts.cite)
+            yield from whereabouts.locate_dependency(found, facts.key, facts.dependency.timestamp, asked, facts.cite)
         else:
             yield from locate(found, Wanted(facts.dependency.timestamp), asked, facts.cite)
 
@@ -112,6 +115,11 @@ def _explain_stale_read(facts: GetFacts, missed: HeldWrite) -> Iterator[str]:
         yield f"Server {server} has since caught up by gossip."
     elif found:
         yield from locate(found, Wanted(missed.timestamp, "that put"), [server], facts.cite)
+        if holders := found.running.keys() & facts.not_asked:
+            yield (
+                f"The client was also connected to {list_servers(holders)}, "
+                f"but it asked server {server} first and accepted that answer."
+            )
     if facts.dependency is None or (answer and answer.timestamp >= facts.dependency.timestamp):
         yield ALLOWED
 

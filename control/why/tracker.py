@@ -159,7 +159,10 @@ class SessionTracker:
         key, outcome, inspector = get.command.key, get.outcome, self._inspector()
         facts = self._facts(get.command, get.where, get.dependency, get.interrupted)
         servers = inspector.servers_of(facts.client)
-        rejected = servers[: servers.index(outcome.server)] if outcome.server in servers else []  # it may have died
+        rejected: list[int] = []
+        if outcome.server in servers:  # it may have died
+            position = servers.index(outcome.server)
+            rejected, facts.not_asked = servers[:position], servers[position + 1 :]
         has_siblings = isinstance(outcome, Value) and outcome.has_siblings
         found = self._siblings(rejected + [outcome.server] * has_siblings, key)
         held = {server: [self._from_brief(write) for write in writes] for server, writes in found.items()}
@@ -229,6 +232,7 @@ class SessionTracker:
             partitions=overview.partitions(),
             unresponsive=overview.links.keys() - winners.keys(),
             is_any_down=bool(stopped),
+            has_gossip=self._inspector().has_gossip,
             was_delivered=any(self._record.has_received(server, key, required) for server in asked),
         )
         if not self._record.is_complete(required, gossiped_until):

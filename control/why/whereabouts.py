@@ -14,6 +14,9 @@ from base.system.display import capital, listed
 Cite = Callable[[str], str]
 """Formats the location of a line for a sentence."""
 
+_NOT_CAUGHT_UP = "had not yet caught up by gossip or stabilize"
+_NO_GOSSIP = "gossip was off, so only a command such as stabilize could copy writes"
+
 
 def line_of(where: str) -> str:
     """Strip the file name from a location such as "FILE: line 12"."""
@@ -84,6 +87,8 @@ class Whereabouts:
     unknown: Collection[int] = ()
     """Stopped servers that may have received such a write unnoticed."""
     is_any_down: bool = False
+    has_gossip: bool = True
+    """Whether the run has background gossip, even if that was held or paused at the time."""
     was_delivered: bool = False
     """Whether such a write is known to have reached a server that was asked, before the get and after any data loss."""
 
@@ -100,7 +105,7 @@ def locate_dependency(found: Whereabouts, key: str, required: int, asked: Sequen
     """Yield the sentences of `locate`, and say which servers would have satisfied a session under last-writer-wins."""
     if found.running:
         them = "it" if len(found.running) == 1 else "them"
-        servers = _list_servers(found.running)
+        servers = list_servers(found.running)
         yield f"At that moment, {servers} could have answered, but the client was not connected to {them}."
         if not (found.as_sibling or found.unresponsive) and all(w.timestamp > required for w in found.running.values()):
             yield "No running server had the write itself."
@@ -118,7 +123,7 @@ def locate(found: Whereabouts, wanted: Wanted, asked: Sequence[int], cite: Cite)
     for servers, state in ((found.unresponsive, "unresponsive"), (found.unknown, "down")):
         if servers:
             verb = "was" if len(servers) == 1 else "were"
-            yield f"{capital(_list_servers(servers))} {verb} {state}, and may or may not have had {wanted.name}."
+            yield f"{capital(list_servers(servers))} {verb} {state}, and may or may not have had {wanted.name}."
 
 
 def _describe_running(
@@ -138,13 +143,13 @@ def _describe_running(
             what = f"{wanted.name}, as a sibling of a later one{wanted.remark_on_later}: {write.with_author(cite)}"
         else:
             what = f"a later write{wanted.remark_on_later}: {write.with_author(cite)}"
-        sentences = [f"{capital(_list_servers(servers))} had {what}."]
+        sentences = [f"{capital(list_servers(servers))} had {what}."]
         holders = "that server" if len(servers) == 1 else "those servers"
         if separated := [server for server in asked if server not in near]:
-            sentences.append(f"A network partition separated {_list_servers(separated)} from {holders}.")
+            sentences.append(f"A network partition separated {list_servers(separated)} from {holders}.")
         if near:
-            behind = capital(_list_servers(near))
-            sentences.append(f"{behind} could reach {holders}, but had not yet caught up by gossip or stabilize.")
+            obstacle = _NOT_CAUGHT_UP if found.has_gossip else _NO_GOSSIP
+            sentences.append(f"{capital(list_servers(near))} could reach {holders}, but {obstacle}.")
         yield wanted.timestamp if has_sibling else write.timestamp, " ".join(sentences)
 
 
@@ -166,5 +171,6 @@ def _describe_absent(found: Whereabouts, wanted: Wanted, cite: Cite) -> Iterator
         yield describe(server, write, "restarted without it", where, ": data on its disk was lost")
 
 
-def _list_servers(servers: Iterable[int]) -> str:
+def list_servers(servers: Iterable[int]) -> str:
+    """Format ids as in "server 0 and server 2"."""
     return listed(f"server {server}" for server in sorted(servers))

@@ -278,6 +278,8 @@ class ExplanationChecker:
     get: Get
     is_live: bool
     """Whether the explanation comes from a running master, which doesn't see background gossip."""
+    has_gossip: bool
+    """Whether the run has background gossip, even if that is paused."""
     said: set[tuple[object, ...]] = field(default_factory=set)
     replies: list[int] = field(default_factory=list)
     subjects: list[int] = field(default_factory=list)
@@ -320,6 +322,7 @@ class ExplanationChecker:
             due |= {("holds", server) for server in self.able}
             due |= {("obstacle", one, server) for one in behind for server in holders}
             due |= {("lost", server) for server in SERVERS if self.loss(server) and not self.is_partial}
+            due |= {("not asked", server) for server in holders & set(self.world.connections[self.client])}
         if not is_err_dep and len(self.world.siblings(self.asked[-1], self.key)) > 1:
             due.add(("conflict",))
         if self.needs_gossip():
@@ -469,7 +472,24 @@ class ExplanationChecker:
 
     @sentence("SERVERS could reach (that server|those servers), but had not yet caught up by gossip or stabilize.")
     def behind(self, servers: str, holders: str) -> None:
+        assert self.has_gossip
         self.obstacle(servers, holders, can_reach=True)
+
+    @sentence(
+        "SERVERS could reach (that server|those servers), but gossip was off, "
+        "so only a command such as stabilize could copy writes."
+    )
+    def behind_without_gossip(self, servers: str, holders: str) -> None:
+        assert not self.has_gossip
+        self.obstacle(servers, holders, can_reach=True)
+
+    @sentence("The client was also connected to SERVERS, but it asked server N first and accepted that answer.")
+    def not_asked(self, servers: str, asked: str) -> None:
+        order = self.world.usable(self.client)
+        assert self.get.answer != "ERR_DEP" and int(asked) == self.asked[-1]
+        for server in _ids(servers):
+            assert ("holds", server) in self.said and order.index(server) > order.index(int(asked))
+            self.said.add(("not asked", server))
 
     @sentence("No running server had the write itself.")
     def superseded(self) -> None:
@@ -480,9 +500,9 @@ class ExplanationChecker:
         assert self.get.answer == "ERR_DEP" and key == self.key and not self.able
 
 
-def check_get(get: Get, explanation: list[str], is_live: bool = False) -> set[str]:
+def check_get(get: Get, explanation: list[str], has_gossip: bool, is_live: bool = False) -> set[str]:
     """Check the explanation of a get that has an answer. Return the patterns of its sentences."""
-    checker, patterns = ExplanationChecker(get, is_live), set()
+    checker, patterns = ExplanationChecker(get, is_live, has_gossip), set()
     context = f"line {get.line}: " + "\n".join(explanation)
     for text in (one for reason in explanation for one in re.split(r"(?<=\.) (?=A network|Server \d)", reason)):
         known = [(pattern, match) for pattern in SENTENCES if (match := re.fullmatch(pattern, text))]

@@ -5,7 +5,6 @@ The checkers are imported when they are used, since they take as long to load as
 
 import json
 from collections import defaultdict, deque
-from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args
 
@@ -121,7 +120,7 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any]:
     if len(ran) > MAX_COMMANDS:
         reason = f"the script has {len(ran):,} commands, and the limit is {MAX_COMMANDS}"
         return {"heading": f"Other possible outputs are not listed: {reason}. Try daadkvs outcomes.", "lines": []}
-    found = outcomes(source, gossip=not _is_without_gossip(timeline.options), steps=COUNTING_STEPS)
+    found = outcomes(source, gossip=timeline.has_gossip, steps=COUNTING_STEPS)
     lines = [
         {"event": ran[answers.line].event, "line": answers.line, "text": answers_text(answers)}
         for answers in found.lines
@@ -168,8 +167,3 @@ def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, Scr
             paragraph = ScriptLine(event, f"line {number}", number, shown(b"# " + words))
             merged.append(paragraph)
     return [*merged, *following]
-
-
-def _is_without_gossip(options: list[str]) -> bool:
-    words = " ".join(options).replace("=", " ").split()
-    return any(word == "--gossip-interval" and float(value) == 0 for word, value in pairwise(words))

@@ -7,6 +7,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
+from itertools import dropwhile
 from operator import attrgetter, itemgetter
 from typing import NamedTuple, assert_never
 
@@ -64,7 +65,7 @@ class _Explainer:
         self._index_events()
         self._missed = self._find_missed_puts()
         self._gossiped_from = self._find_gossiped_answers()
-        self._connections = _connections_at_failures(timeline)
+        self._connections = _connections_of_operations(timeline)
 
     def _index_winners(self) -> None:
         """List each key's winners on each server, and the restarts that lost one."""
@@ -106,7 +107,7 @@ class _Explainer:
         cause = Cause("no_usable_server", client)
         for number in range(start, len(self._timeline.events)):
             if (problem := self._timeline.events[number].problem) and problem.cause == cause:
-                text, servers = problem.reason, self._connections.get(number, [])
+                text, servers = problem.reason, sorted(self._connections[operation.command])
                 break
         else:
             text, servers = f"client {client} had no running server", []
@@ -147,6 +148,7 @@ class _Explainer:
         if (missed := self._missed.get(get.command)) is not None:
             facts.missed = self._held_write(missed)
             facts.whereabouts = self._whereabouts(get.key, missed, heard[-1:])
+            facts.not_asked = [*dropwhile(lambda one: one != asked[-1][0], self._connections[get.command])][1:]
         return facts
 
     def _dependency(self, get: TimelineOperation) -> Dependency | None:
@@ -251,6 +253,7 @@ class _Explainer:
             lost={self._id(server): loss for server, loss in lost.items()},
             partitions=self._partitions(now),
             is_any_down=any(uptime and server not in running for server, uptime in uptimes.items()),
+            has_gossip=self._timeline.has_gossip,
             was_delivered=any(one.server in reached and one.server not in lost for one in asked),
         )
 
@@ -302,30 +305,36 @@ class _Explainer:
         return self._timeline.events[self._commands[count - 1]] if count else None
 
 
-def _connections_at_failures(timeline: RunTimeline) -> dict[int, list[int]]:
-    """Return, for each error event that says that a client has no usable server, the ids of that client's servers."""
-    found: dict[int, list[int]] = {}
-    connected: set[frozenset[int]] = set()
+def _connections_of_operations(timeline: RunTimeline) -> dict[int, tuple[int, ...]]:
+    """Return, by the command event of each put and get, the ids of its client's servers in the order of use."""
+    found: dict[int, tuple[int, ...]] = {}
+    connections: dict[int, tuple[int, ...]] = {}  # by client
     pending: Command | None = None  # it takes effect unless an error follows
     for number, event in enumerate(timeline.events):
         if event.command is not None:
             if pending is not None:
-                _apply(pending, connected)
+                _apply(pending, connections)
             pending = event.command
-        elif event.kind == "error" and event.problem is not None and event.problem.command_name:
+            if event.operation is not None:
+                found[number] = connections.get(pending.ids[0], ())
+        elif event.kind == "error" and event.problem is not None:
             kind, node = event.problem.cause
-            if kind != "died":
+            if kind == "died" and node in connections:
+                del connections[node]
+            elif kind != "died" and event.problem.command_name:
                 pending = None
-            elif f"client {node}" in timeline.processes:
-                connected = {ends for ends in connected if node not in ends}
-            if kind == "no_usable_server":
-                found[number] = sorted(end for ends in connected if node in ends for end in ends if end != node)
     return found
 
 
-def _apply(command: Command, connected: set[frozenset[int]]) -> None:
-    match command.known_name:
-        case "joinClient" | "createConnection":
-            connected.add(frozenset(command.ids))
-        case "breakConnection":
-            connected.discard(frozenset(command.ids))
+def _apply(command: Command, connections: dict[int, tuple[int, ...]]) -> None:
+    """Update the connections of the client that a successful command names, if it names one."""
+    if command.name == "joinClient":
+        connections.setdefault(command.ids[0], ())
+    if command.name in ("joinClient", "createConnection", "breakConnection"):
+        for client, server in (command.ids, command.ids[::-1]):
+            if client not in connections:
+                continue
+            if command.name == "breakConnection":
+                connections[client] = tuple(one for one in connections[client] if one != server)
+            elif server not in connections[client]:
+                connections[client] += (server,)

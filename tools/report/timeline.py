@@ -358,6 +358,8 @@ class RunTimeline:
 
     version: str = ""
     options: list[str] = field(default_factory=list)
+    has_gossip: bool = True
+    """False if the gossip interval was 0."""
     scripts: list[str] = field(default_factory=list)
     """Where the commands came from."""
     length: float = 0.0
