@@ -6,6 +6,7 @@ may change a store in between, so a get that returns ERR_DEP runs alone.
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 from base.formats.commands import Command, is_command_name
@@ -48,12 +49,13 @@ class SessionTracker:
         self._interrupted: dict[int, dict[bytes, list[tuple[Command, str]]]] = {}  # by client and key
         self._outages: dict[int, tuple[Outage, int]] = {}  # each with the timestamp of the last put before it
         self._record = ReplicationRecord()
-        self._just_died: list[int] = []  # since the last successful command
+        self._just_died: list[int] = []  # during the current command
         self._killed_with: dict[int, Context] = {}  # by server
         self._unknown: tuple[str, str] | None = None  # the name and location of the first added command
 
     def begin(self, command: Command, where: str) -> None:
         """Record that a command is about to run. The commands of a batch need not be announced."""
+        self._just_died.clear()
         if command.name == "killServer":
             if (context := self._inspector().context(command.ids[0], KILL_DELAY_SECONDS)) is not None:
                 self._killed_with[command.ids[0]] = context
@@ -76,7 +78,7 @@ class SessionTracker:
         elif command.name == "joinServer" and command.ids[0] in self._outages:
             self._restarted(command.ids[0], where)
         elif isinstance(outcome, Stored):
-            write = self._record_put(command, outcome.timestamp, where, (outcome.server, *self._just_died))
+            write = self._record_put(command, outcome.timestamp, where, self._servers_of_put(command, outcome))
             self._observe(command, Dependency(write.value, write.timestamp, is_own=True, where=where))
         elif isinstance(outcome, Value):
             write = self._write_at(outcome.value, outcome.timestamp)
@@ -126,6 +128,14 @@ class SessionTracker:
         writes = self._siblings([server], key=None, max_value_bytes=0).get(server)
         oldest_first = sorted((write.version.timestamp, write.key) for write in writes or ())
         self._record.restarted(server, where, None if writes is None else {key: time for time, key in oldest_first})
+
+    def _servers_of_put(self, put: Command, outcome: Stored) -> tuple[int, ...]:
+        """Return the server that acknowledged a put, and those that its client tried before and that died meanwhile."""
+        if not self._just_died:
+            return (outcome.server,)
+        connections = self._inspector().overview().clients[put.ids[0]].connections
+        tried = takewhile(lambda server: server != outcome.server, connections)
+        return outcome.server, *(server for server in tried if server in self._just_died)
 
     def _record_put(self, put: Command, timestamp: int, where: str, servers: tuple[int, ...]) -> HeldWrite:
         write = HeldWrite(format_value(put.value), timestamp, put.ids[0], where)

@@ -1,5 +1,7 @@
 """Tests for `why` after failures and races, which the scripts of tests/test_why.py can't cause."""
 
+import pytest
+
 from base.formats.commands import Command
 from base.formats.messages import Done, NoValue, Stored, Value
 from control.membership import ClientOverview, Overview
@@ -74,6 +76,33 @@ def test_failed_stabilize_leaves_doubt() -> None:
     assert tracker.why(GET, HERE)[-1] == "Server 0 was down, and may or may not have had the write."
 
 
+@pytest.mark.parametrize(
+    ("connections", "is_noticed_by_put", "is_doubtful"),
+    [((0, 1), True, True), ((0, 1), False, False), ((1, 0), True, False), ((1,), True, False)],
+)
+def test_only_a_put_that_may_have_failed_over_leaves_doubt(connections, is_noticed_by_put, is_doubtful) -> None:
+    view = FixedView(connections, {1: (b"v", 7), 2: None}, 0)
+    tracker = SessionTracker(lambda: view)
+    if not is_noticed_by_put:
+        tracker.died(0)
+    tracker.begin(PUT, "line 1")
+    if is_noticed_by_put:
+        tracker.died(0)
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    tracker.interrupted(Command("killServer", (0,)), "line 2")  # any stopped server may have had a doubtful put
+    view.servers_of = lambda _: [2]
+    assert ("may or may not" in tracker.why(GET, HERE)[-1]) == is_doubtful
+
+
+def test_server_that_died_before_a_stabilize_has_passed_nothing_on() -> None:
+    tracker, stabilize = make_tracker((2,), gossiped_until=7), Command("stabilize")
+    tracker.done(PUT, Stored(0, 7), "line 1")
+    tracker.died(0)
+    tracker.begin(stabilize, "line 2")
+    tracker.done(stabilize, Done(), "line 2")
+    assert "background gossip" in " ".join(why_answered(tracker, Value(b"v", 2, 7)))
+
+
 def test_stale_read_whose_server_has_caught_up() -> None:
     """What the other servers held at the time is then unknown."""
     tracker = make_tracker((2,), {1: (b"v", 7), 2: (b"v", 7)}, gossiped_until=7)
@@ -140,7 +169,7 @@ def test_gossip_is_named_only_if_nothing_else_can_have_moved_the_write() -> None
     def blames_gossip(server: int, timestamp: int) -> bool:
         return "background gossip" in " ".join(why_answered(tracker, Value(b"v", server, timestamp)))
 
-    tracker, stabilize = make_tracker((2,), gossiped_until=8), Command("stabilize", ())
+    tracker, stabilize = make_tracker((0, 1), gossiped_until=8), Command("stabilize", ())
     tracker.done(PUT, Stored(1, 7), "line 1")
     assert [blames_gossip(server, 7) for server in range(3)] == [True, False, True]
     tracker.done(stabilize, Done(), "line 2")  # of servers 1 and 2
