@@ -122,7 +122,7 @@ class VectorClock:
         return self._counters
 
     def counter(self, replica: Replica) -> int:
-        """Return how many puts of *replica* the clock counts."""
+        """Return the counter of the latest put of *replica* that the clock has heard of, or 0."""
         return self._counters.get(replica, 0)
 
     def covers(self, dot: Dot) -> bool:
