@@ -29,7 +29,7 @@ _MAX_KILLS = 2
 _KEYS = tuple(bytes([letter]) for letter in b"xyzabcdefg")
 
 _OLD_KEY = b"old"
-"""It is written only at the start, so its version is older than all others."""
+"""It is written only when a server starts, so its version is older than all others."""
 
 
 def dense_scripts(seed: int | str) -> Iterator[Commands]:
@@ -171,7 +171,7 @@ class _DenseWriter(ScriptBuilder):
             self._put(client, self._any_other_key())
         self._stabilize()
         self._check_sessions()
-        self._revive(server)
+        self._revive(server, self._last_written(2))
 
     def _restart(self) -> None:
         """Restart a server, and have a client that it served read there or elsewhere."""
@@ -179,15 +179,15 @@ class _DenseWriter(ScriptBuilder):
             client = self._arrive(self._writers)
             self._put(client, key := self._rng.choice(self._keys))
             self._add("killServer", server := self._any(self._network.servers_of(client)))
-            self._revive(server)
+            self._revive(server, self._last_written(2))
             self._move(client, self._any(self._network.running))
             self._get(client, [key])
 
-    def _revive(self, server: int) -> None:
-        """Start a killed server, and write there before it can have caught up."""
+    def _revive(self, server: int, keys: Sequence[bytes]) -> None:
+        """Start a killed server, and write these keys there before it can have caught up."""
         self._add("joinServer", server)
         self._isolate(server)
-        self._overwrite_blindly(server, self._reader, self._last_written(2))
+        self._overwrite_blindly(server, self._reader, keys)
 
     def _stabilize(self) -> None:
         self._add("stabilize")
@@ -199,8 +199,17 @@ class _DenseWriter(ScriptBuilder):
             if self._rng.random() < 0.6 or not self._network.servers_of(client):
                 self._move(client, self._other_server(client))
             self._get(client, self._last_written(2, client))
-        if self._rng.random() < 0.8:
+        if self._count("stabilize") == 1 and not self._count("killServer") and self._rng.random() < 0.8:
+            self._repeat_first_write()
+        elif self._rng.random() < 0.8:
             self._overwrite_blindly(self._any(self._network.running), self._reader, self._last_written(3))
+
+    def _repeat_first_write(self) -> None:
+        """Restart the server of the first write, and write that key again. A reset counter gives the same version."""
+        server = next(command.ids[1] for command in self._script if command.name == "joinClient")
+        self._add("killServer", server)
+        self._revive(server, [_OLD_KEY])
+        self._read_in_turn(self._reader, (self._other_server(self._reader), server), [_OLD_KEY])
 
     def _check_version(self, writer: int, server: int) -> None:
         """Check that a server has the version of the latest write, and not just its value."""
@@ -292,10 +301,7 @@ class _DenseWriter(ScriptBuilder):
     def _tour(self) -> None:
         """Have a client read the same keys on two or three servers, and again on the first."""
         client, keys = self._rng.choice(self._clients), self._some_keys()
-        servers = self._shuffled_servers()[: self._rng.choice((2, 3))]
-        for server in (*servers, servers[0]):
-            self._move(client, server)
-            self._get(client, keys)
+        self._read_in_turn(client, self._shuffled_servers()[: self._rng.choice((2, 3))], keys)
 
     def _write_in_conflict(self) -> None:
         """Write on two servers in one session, and concurrently on a third. The reader goes round all three.

@@ -59,7 +59,8 @@ class _ScriptWriter(ScriptBuilder):
         for server in self._servers[: -1 if rng.random() < 0.2 else None]:
             self._add("joinServer", server)
         openings = [self._get, self._split, self._form_chain if len(self._servers) > 2 else self._restart]
-        rng.choices([*openings, self._swap_writers, self._read_and_move], (1.5, 3, 4, 1.5, 0.7))[0]()
+        openings += [self._swap_writers, self._read_and_move, self._restart]
+        rng.choices(openings, (1.5, 3, 4, 1.5, 0.7, 1))[0]()
         weights = self._choose_actions()
         for action in rng.choices([*weights], [*weights.values()], k=rng.randint(2, 20)):
             if len(self._script) < _MAX_LINES:
@@ -180,9 +181,7 @@ class _ScriptWriter(ScriptBuilder):
         self._put(client, key)
         self._stabilize()
         servers = self._rng.sample(sorted(self._network.running), min(3, len(self._network.running)))
-        for server in (*servers, servers[0]):
-            self._move(client, server)
-            self._add("get", client, key=key)
+        self._read_in_turn(client, servers, [key])
 
     def _write_and_move(self) -> None:
         """Have a client overwrite its own writes on another server, after reading a key that it wrote before them."""
@@ -295,18 +294,24 @@ class _ScriptWriter(ScriptBuilder):
             self._put()
 
     def _restart(self) -> None:
-        """Restart a client's server, and have another client write there before the server can have caught up."""
+        """Restart a client's server, and have another client write there before the server can have caught up.
+
+        If the server counts from 0 again, the new write may get the version of a replicated write, or of a lost one.
+        """
         if self._count("killServer") == _MAX_KILLS:
             return
         writer, key = self._client(), self._rng.choice(self._keys)
         server = self._any(self._network.servers_of(writer))
-        if self._rng.random() < 0.7:
-            self._put(writer, key)
+        self._put(writer, key)
+        if is_replicated := self._rng.random() < 0.7:
             self._stabilize()
         self._add("killServer", server)
         self._add("joinServer", server)
         client = self._any(set(self._clients) - {writer} or self._clients)
         self._move(client, server)
-        self._put(client, key)
+        if is_replicated and self._rng.random() < 0.7:
+            self._isolate(server)
+        self._put(client, key if is_replicated else self._rng.choice((key, b"other")))
+        self._read_in_turn(client if is_replicated else writer, (server, self._other_server(client)), [key])
         if self._rng.random() < 0.5 and self._count("stabilize") < _MAX_STABILIZES:
             self._check_convergence()

@@ -1,6 +1,6 @@
 """The steps that all generators of random scripts share."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from random import Random
 
 from base.formats.commands import Command, CommandName
@@ -50,6 +50,13 @@ class ScriptBuilder:
         for other in sorted(self._network.servers_of(client) - {server}):
             self._add("breakConnection", client, other)
         self._connect(client, server)
+
+    def _read_in_turn(self, client: int, servers: Sequence[int], keys: Sequence[bytes]) -> None:
+        """Have a client read the same keys on each of these servers, and again on the first."""
+        for server in (*servers, servers[0]):
+            self._move(client, server)
+            for key in keys:
+                self._add("get", client, key=key)
 
     def _other_server(self, client: int) -> int:
         """Choose a server that the client is not connected to, if there is one."""

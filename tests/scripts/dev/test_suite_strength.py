@@ -41,6 +41,16 @@ def test_random_scripts_catch_most_slips() -> None:
 
 
 @pytest.mark.long
+def test_generators_catch_reused_versions() -> None:
+    """Dense scripts miss the two slips that need a lost write, or a read after a later stabilize."""
+    stores = [slip for design in TRAINING for slip in slips(design) if " reuses " in slip.name]
+    short = [Trap(script) for script in islice(random_scripts(0), 300) if len(script) < 100]
+    assert len(stores) == 9
+    assert [store.name for store in survivors(stores, short)] == []
+    assert len(survivors(stores, [*map(Trap, hidden_scripts(30, seed=0))])) <= 2
+
+
+@pytest.mark.long
 def test_mutants_differ_in_one_place() -> None:
     sources = [mutant.source for mutant in mutants("counters")]
     assert len(set(sources)) == len(sources) > 50
