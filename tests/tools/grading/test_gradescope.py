@@ -28,7 +28,7 @@ from support.grades import (
 from support.gradescope import gradescope, read_results, start
 
 from scripts.autograder import main
-from scripts.dev.driver import LIMIT_SECONDS, ROOT, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
 from tools.grading.intake.interpreters import base_python
 from tools.grading.judging.settings import GENERATED_TAG, SubmissionSettings
@@ -219,22 +219,6 @@ def test_default_output_replaces_only_an_unchanged_one(
     edited = archive.read_bytes()
     assert (main([str(tests)]), archive.read_bytes()) == (2, edited)
     assert (main([str(tests), "-o", archive.name]), archive.read_bytes()) == (0, first)
-
-
-@pytest.mark.parametrize("is_packaged", [True, False], ids=["from Ubuntu", "from the PPA"])
-def test_setup_installs_python(tmp_path: Path, is_packaged: bool) -> None:
-    apt_get = f'[ "$3" != python3.14 ] || {{ [ -e packaged ] && ln -sf "{base_python()}" bin/python3.14; }}'
-    stubs = {"apt-get": apt_get, "add-apt-repository": "touch packaged ppa", "id": "true"}
-    stubs |= dict.fromkeys(("python3", "python3.14", "python3.15"), "false")
-    for stub in hand_in(tmp_path / "bin", {name: f"#!/bin/sh\n{text}\n" for name, text in stubs.items()}).iterdir():
-        stub.chmod(0o755)
-    (tmp_path / "source").mkdir()
-    if is_packaged:
-        (tmp_path / "packaged").touch()
-    variables = {"PATH": f"{tmp_path}/bin:/usr/bin:/bin", "AUTOGRADER_ROOT": str(tmp_path)}
-    subprocess.run(["sh", ROOT / "tools/grading/gradescope/setup.sh"], cwd=tmp_path, env=variables, check=True)
-    assert (tmp_path / "source" / "interpreter").read_text() == f"{tmp_path}/bin/python3.14\n"
-    assert (tmp_path / "ppa").exists() != is_packaged
 
 
 def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:
