@@ -81,6 +81,14 @@ open(os.path.expanduser("~/data"), "x")"""
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("command", ["", "python3 master.py", "python3 master.py | cat"])
+def test_our_packages_are_not_added(project: Path, tmp_path: Path, command: str) -> None:
+    venv.create(tmp_path / "venv", symlinks=True)
+    master(project, "from importlib.util import find_spec; assert not find_spec('rpyc')")
+    run_test(project, *(["--master", command] if command else []), PATH=f"{tmp_path}/venv/bin:{os.defpath}")
+
+
+@pytest.mark.long
 def test_python_option_puts_its_environment_on_path(project: Path, tmp_path: Path) -> None:
     venv.create(tmp_path / "venv", symlinks=True)
     master(project, f"import shutil; assert shutil.which('python3') == '{tmp_path}/venv/bin/python3'")

@@ -167,7 +167,7 @@ def prepare(
 ) -> list[Submission]:
     """Prepare a copy of each submission. Those that can't be started come back with a `problem`.
 
-    *limits* are those of a test run. *python* runs `master.py`; without it, programs may import our own packages.
+    *limits* are those of a test run. *python* runs `master.py`; without it, graded programs may import our packages.
     """
     prepared = [_attempt(_unpack, submission, workers.folder) for submission in submissions]
     builds = [
@@ -223,7 +223,7 @@ def _needs(submission: Submission) -> list[str]:
 
 
 def _python_files(submission: Submission) -> list[Path]:
-    """List the files to search for imports. In `daadkvs test`, a missing package needs no note."""
+    """List the files to search for imports. In `daadkvs test`, a program borrows no packages."""
     paths = folders.walk(submission.folder) if submission.folder and not submission.as_is else ()
     return [Path(path) for path, _ in paths if path.endswith(".py") and os.path.isfile(path)]
 
@@ -370,11 +370,11 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
     master = submission.rules.master
     argv = _split(master) if master else ()
     if submission.as_is and (in_shell := shell_command(master)):
-        return replace(submission, command=in_shell, packages=() if python else own_packages())
+        return replace(submission, command=in_shell)
     if argv and ("/" not in argv[0] or os.path.isabs(argv[0])) and not shutil.which(argv[0]):
         hint = f"; did you mean ./{argv[0]}?" if submission.as_is and argv[0] in os.listdir(cwd) else ""
         raise SubmissionError(f"there is no program {argv[0]} on this machine{hint}", Fault.SETUP)
-    if not python:
+    if not python and not submission.as_is:
         submission = _lend_packages(submission, _python_files(submission))
     wanted = _files_to_run(argv) if argv else _default_files(cwd, submission.programs)
     if not wanted:
