@@ -15,7 +15,7 @@ have a single write. A read hides mistakes too, by advancing its client's clock,
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import combinations, pairwise
+from itertools import pairwise
 from random import Random
 
 from tools.grading.bug_search.portable import Commands, make_portable
@@ -107,14 +107,6 @@ class _DenseWriter(ScriptBuilder):
             rng.choices([*actions], weights)[0]()
 
     # -- the network ---------------------------------------------------------------------------------------
-
-    def _link(self, links: Sequence[tuple[int, int]]) -> None:
-        """Leave exactly these links between the running servers."""
-        for pair in combinations(sorted(self._network.running), 2):
-            self._add("createConnection" if pair in links or pair[::-1] in links else "breakConnection", *pair)
-
-    def _shuffled_servers(self) -> list[int]:
-        return self._rng.sample(sorted(self._network.running), len(self._network.running))
 
     def _heal(self) -> None:
         """Form a chain, which may leave out one server, or a star around a restarted server."""
@@ -214,10 +206,6 @@ class _DenseWriter(ScriptBuilder):
     def _check_version(self, writer: int, server: int) -> None:
         """Check that a server has the version of the latest write, and not just its value."""
         self._overwrite_blindly(server, writer, self._last_written(1))
-
-    def _print_stores(self) -> None:
-        for server in sorted(self._network.running):
-            self._add("printStore", server)
 
     # -- single steps --------------------------------------------------------------------------------------
 

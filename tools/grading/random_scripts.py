@@ -166,7 +166,7 @@ class _ScriptWriter(ScriptBuilder):
         if len(self._network.running) < 2:
             return
         clients = self._clients[0], self._other_client(self._clients[0])
-        servers, key = self._rng.sample(sorted(self._network.running), 2), self._rng.choice(self._keys)
+        servers, key = self._shuffled_servers()[:2], self._rng.choice(self._keys)
         self._isolate(servers[0])
         for client, server in zip(clients, servers, strict=True):
             self._move(client, server)
@@ -180,8 +180,7 @@ class _ScriptWriter(ScriptBuilder):
         client, key = self._client(), self._rng.choice(self._keys)
         self._put(client, key)
         self._stabilize()
-        servers = self._rng.sample(sorted(self._network.running), min(3, len(self._network.running)))
-        self._read_in_turn(client, servers, [key])
+        self._read_in_turn(client, self._shuffled_servers()[:3], [key])
 
     def _write_and_move(self) -> None:
         """Have a client overwrite its own writes on another server, after reading a key that it wrote before them."""
@@ -240,16 +239,13 @@ class _ScriptWriter(ScriptBuilder):
 
     def _check_convergence(self) -> None:
         """Stabilize and read all stores, perhaps after restoring all links."""
-        servers = sorted(self._network.running)
         if self._rng.random() < 0.3:
-            for pair in combinations(servers, 2):
-                self._add("createConnection", *pair)
+            self._link([*combinations(sorted(self._network.running), 2)])
         self._client()  # for the markers between the stores
         self._add("stabilize")
         for client in self._clients[:2]:
             self._add("get", client, key=self._keys[0])
-        for server in servers:
-            self._add("printStore", server)
+        self._print_stores()
 
     # -- faults --------------------------------------------------------------------------------------------
 
@@ -268,10 +264,8 @@ class _ScriptWriter(ScriptBuilder):
     def _form_chain(self) -> None:
         """Leave only a chain of links, in the order of the ids, the joins or neither, and write at each end."""
         servers = [server for server in self._servers if server in self._network.running]
-        chain = self._rng.choice((servers, sorted(servers), self._rng.sample(servers, len(servers))))
-        for pair in combinations(chain, 2):
-            if pair not in pairwise(chain):
-                self._add("breakConnection", *pair)
+        chain = self._rng.choice((servers, sorted(servers), self._shuffled_servers()))
+        self._link([*pairwise(chain)])
         for client, end in zip(self._clients, self._rng.sample((chain[0], chain[-1]), 2), strict=False):
             self._connect(client, end)
             self._put(client)

@@ -1,6 +1,7 @@
 """The steps that all generators of random scripts share."""
 
 from collections.abc import Iterable, Sequence
+from itertools import combinations
 from random import Random
 
 from base.formats.commands import Command, CommandName
@@ -61,6 +62,18 @@ class ScriptBuilder:
     def _other_server(self, client: int) -> int:
         """Choose a server that the client is not connected to, if there is one."""
         return self._any(self._network.running - self._network.servers_of(client) or self._network.running)
+
+    def _link(self, links: Sequence[tuple[int, int]]) -> None:
+        """Leave exactly these links between the running servers."""
+        for pair in combinations(sorted(self._network.running), 2):
+            self._add("createConnection" if pair in links or pair[::-1] in links else "breakConnection", *pair)
+
+    def _shuffled_servers(self) -> list[int]:
+        return self._rng.sample(sorted(self._network.running), len(self._network.running))
+
+    def _print_stores(self) -> None:
+        for server in sorted(self._network.running):
+            self._add("printStore", server)
 
     def _isolate(self, server: int) -> None:
         for other in sorted(self._network.running - {server}):
