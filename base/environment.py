@@ -49,6 +49,9 @@ _EXTRAS = (
 _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")
 """Prefixes of the environment variables that configure dependencies (SPT_ is setproctitle)."""
 
+removed_variables: "dict[str, str]" = {}
+"""Those that `enter` has removed from the environment. A user's own program may need them."""
+
 _OUT_OF_MEMORY = "could not be started: out of memory"
 
 _MAKE = "run `make` to set up .venv and ./master"
@@ -98,7 +101,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
-        del os.environ[variable]
+        removed_variables[variable] = os.environ.pop(variable)
     sys.excepthook = _report_startup_error
     import gc
     import signal

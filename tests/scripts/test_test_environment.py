@@ -89,6 +89,12 @@ def test_our_packages_are_not_added(project: Path, tmp_path: Path, command: str)
 
 
 @pytest.mark.long
+def test_variables_of_our_packages_reach_the_program(project: Path) -> None:
+    master(project, "import os; assert os.environ['RPYC_PORT'] == '18861'")
+    run_test(project, RPYC_PORT="18861")
+
+
+@pytest.mark.long
 def test_python_option_puts_its_environment_on_path(project: Path, tmp_path: Path) -> None:
     venv.create(tmp_path / "venv", symlinks=True)
     master(project, f"import shutil; assert shutil.which('python3') == '{tmp_path}/venv/bin/python3'")

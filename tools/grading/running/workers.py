@@ -23,7 +23,7 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from base.environment import ROOT
+from base.environment import ROOT, removed_variables
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
 from tools.grading.running import folders
@@ -247,9 +247,10 @@ class Workers:
         ours, theirs = socket.socketpair()
         arguments = map(str, (ROOT, theirs.fileno(), os.getpid(), self.folder, self._config.short_folder))
         command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
+        variables = removed_variables | os.environ if self._config.inherit else None
         with ours, theirs:  # Our descriptor stays open until the stream is closed too.
             with _stop_signals_blocked():  # until the worker has its own handlers
-                process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
+                process = subprocess.Popen(command, pass_fds=[theirs.fileno()], env=variables)
             fd = ours.fileno()
             self._workers[fd] = _WorkerProcess(process, ours.makefile("rwb"))
         self._workers[fd].send(self._config)
