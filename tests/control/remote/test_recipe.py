@@ -1,5 +1,6 @@
 """Runs the Dask recipes of docs/cluster.md as written, on lab hosts."""
 
+import os
 import re
 import shutil
 import ssl
@@ -12,6 +13,7 @@ import pytest
 
 from scripts.dev.driver import ROOT, run, wait_until
 from scripts.dev.lab import Lab, LabHost
+from scripts.dev.lab_ssh import FOLDER, SshCluster, why_no_ssh
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("needs_dask_lab")]
 
@@ -20,11 +22,39 @@ NAMES = ("driver", "head", "alpha", "beta", "gamma")
 ENVIRONMENT = ("env", f"PATH={Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin")
 """Puts `dask` and `openssl` on the PATH."""
 
-LOCAL_SSH = """
-ssh() { mkdir -p /tmp/$1 && (cd /tmp/$1 && "${@:2}"); }
-scp() { target=${!#}; mkdir -p /tmp/${target%:*} && cp "${@:1:$#-1}" /tmp/${target/:/\\/}; }
+LAB_SSH = f"""
+ssh() {{ command ssh -F {FOLDER}/config "$@"; }}
+scp() {{ command scp -F {FOLDER}/config "$@"; }}
 """
-"""Stand-ins that keep each host's home in a folder on the driver, because these hosts run no sshd."""
+"""Makes ssh and scp use the lab's keys."""
+
+SLURM_CONF = """\
+ClusterName=lab
+SlurmctldHost=head
+SlurmUser=root
+AuthInfo=socket=/tmp/slurm/munge.socket
+StateSaveLocation=/tmp/slurm
+SlurmdSpoolDir=/tmp/slurm/spool
+SlurmctldPidFile=/tmp/slurm/slurmctld.pid
+SlurmdPidFile=/tmp/slurm/slurmd.pid
+ProctrackType=proctrack/pgid
+SelectType=select/cons_tres
+SlurmdParameters=config_overrides
+SchedulerParameters=batch_sched_delay=0,sched_interval=1
+NodeName=head CPUs=6 RealMemory=16000
+PartitionName=all Nodes=head Default=YES
+"""
+"""One node, which claims to have room for the recipe's three jobs."""
+
+START_SLURM = """
+cd /tmp/slurm
+export SLURM_CONF=$PWD/slurm.conf
+mungekey --create --keyfile munge.key
+munged --force --key-file munge.key --socket $PWD/munge.socket --pid-file pid --log-file munge.log --seed-file seed
+mount -t tmpfs tmpfs /sys/fs/cgroup # This host's Slurm must leave the machine's control groups alone.
+echo CgroupPlugin=cgroup/v1 > cgroup.conf # The plugin for version 2 needs systemd.
+slurmctld -D & slurmd -D & wait
+"""
 
 CLOSE_ABRUPTLY = """
 import socket, ssl, sys
@@ -79,6 +109,15 @@ def start_dask(host: LabHost, commands: str, until: str) -> None:
     wait_until(lambda: until in log.read_text(), f"{until!r} on {host.name}")
 
 
+def start_slurm(host: LabHost) -> set[int]:
+    """Start Slurm's controller and node on a host, and return their ports."""
+    host.path("/tmp/slurm").mkdir()
+    host.path("/tmp/slurm/slurm.conf").write_text(SLURM_CONF)
+    host.start(*in_shell(START_SLURM), log="/tmp/slurm/log")
+    wait_until(lambda: len(host.listening()) == 2, "Slurm")
+    return {listener.port for listener in host.listening()}
+
+
 def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
     """Start the cluster, and return the command that runs the tour on it."""
     driver = lab["driver"]
@@ -91,10 +130,14 @@ def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
         driver.do(*in_shell(f"cd && openssl verify -x509_strict -CAfile {tls}/ca.pem {tls}/me.pem"))
 
     assert copies[0] == "the driver"
-    driver.do(*in_shell(LOCAL_SSH + copies[1]))
-    driver.do(*in_shell(certificates[1] + LOCAL_SSH + copies[1]))  # a renewal must replace what the hosts have
+    if reason := why_no_ssh():
+        pytest.skip(f"ssh is unavailable: {reason}")
+    ssh = SshCluster(lab, (), "driver")
     for name in NAMES[1:]:
-        shutil.copytree(driver.path(f"/tmp/{name}/daadkvs-tls"), lab[name].path("/tmp/home/daadkvs-tls"))
+        ssh.start_server(lab[name], "Subsystem sftp /usr/lib/openssh/sftp-server\n")
+        ssh.on_login(lab[name], "cd /tmp/home")
+    driver.do(*in_shell(LAB_SSH + copies[1]))
+    driver.do(*in_shell(certificates[1] + LAB_SSH + copies[1]))  # a renewal must replace what the hosts have
 
     assert scheduler[0] == "head"
     start_dask(lab["head"], scheduler[1], "Scheduler at:")
@@ -114,21 +157,25 @@ def test_manual_setup(lab: Lab) -> None:
 
 
 @pytest.mark.skipif(find_spec("dask_jobqueue") is None, reason="needs tests/requirements-slurm.txt")
+@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("slurmd"), reason="needs root and Slurm")
 def test_slurm_recipe(lab: Lab) -> None:
-    """Slurm itself is replaced by an `sbatch` that runs each job on the spot. No dashboard may be exposed."""
+    """A real Slurm with one node runs the jobs. No dashboard may be exposed."""
     head = lab["head"]
     head.do("ip", "route", "add", "default", "dev", "eth0")  # Dask finds its own address by the default route
     head.do(*in_shell(steps()[0][1].replace(" ".join(NAMES), "all")))
-    head.path("/tmp/sbatch").write_text('#!/bin/sh\nbash -c "$(cat "$1")" >> /tmp/log 2>&1 &\necho $!\n')
-    head.path("/tmp/sbatch").chmod(0o700)
+    slurm_ports = start_slurm(head)
     python, recipe = re.findall(r"```\w+\n(.*?)```", section("Slurm"), re.DOTALL)
     program = recipe.replace("/home/me", "/tmp/home") + "import signal; signal.pause()\n"
     head.path("/tmp/recipe.py").write_text(program)
-    start_dask(head, f"PATH=/tmp:$PATH {python.strip()} -u recipe.py", "tls://")
-    wait_until(lambda: head.path("/tmp/log").read_text().count("Registered to:") == 3, "the workers", 120, 0.2)
-    log = head.path("/tmp/log").read_text()
+    start_dask(head, f"SLURM_CONF=/tmp/slurm/slurm.conf {python.strip()} -u recipe.py", "tls://")
+
+    def job_output() -> str:
+        return "".join(path.read_text() for path in head.path("/tmp").glob("slurm-*.out"))
+
+    wait_until(lambda: job_output().count("Registered to:") == 3, "the workers", 120, 0.2)
+    log = job_output()
     tls_ports = {int(port) for port in re.findall(r"tls://[\d.]+:(\d+)", log)}
-    assert {listener.port for listener in head.listening()} <= tls_ports
+    assert {listener.port for listener in head.listening()} <= tls_ports | slurm_ports
     assert_ignores_unexpected_eof(head, "all", re.search(r"Registered to: +tls://(\S+)", log)[1])
 
 
