@@ -1,6 +1,7 @@
 """Signals that arrive, or are ignored, while the master starts."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,6 +15,8 @@ from support.terminal import Terminal
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run
 
 pytestmark = pytest.mark.long
+
+BUSYBOX = shutil.which("busybox")
 
 BOMBARDED = """
 import os, shutil, signal, sys
@@ -74,11 +77,11 @@ def test_early_ctrl_c_is_silent(program: str, checkout: Path) -> None:
 
 
 @needs_venv
+@pytest.mark.skipif(not BUSYBOX, reason="needs BusyBox")
 def test_ctrl_c_works_without_gnu_env(checkout: Path, tmp_path: Path) -> None:
     path = tmp_path / "bin"
     path.mkdir()
-    (path / "env").write_text("#!/bin/sh\necho 'env: unknown option' >&2\nexit 125\n")
-    (path / "env").chmod(0o755)
+    (path / "env").symlink_to(str(BUSYBOX))
     environment = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}"}
     assert make(checkout, PATH=environment["PATH"]).returncode == 0
     with subprocess.Popen(

@@ -18,7 +18,6 @@ CLOSED = "^the connection was closed; `ssh -v alpha` shows more$"
         pytest.param("", 255, CLOSED, id="dropped"),
         pytest.param(WARNING, 255, CLOSED, id="dropped behind a jump host"),
         pytest.param(f"{WARNING}\nHost key verification failed.", 255, "^Host key", id="another error"),
-        pytest.param("", 1, "^ssh exited$", id="the login shell exits"),
     ],
 )
 def test_cause(tmp_path, monkeypatch, stderr, status, cause):

@@ -69,6 +69,14 @@ def test_unusable_hosts(cluster: SshCluster) -> None:
     assert (alone.stdout, alone.errors, alone.status) == (b"", [f"error: host outsider: {REASONS['outsider']}"], 2)
 
 
+def test_login_that_ends_early(cluster: SshCluster) -> None:
+    """OpenSSH 9 says that the connection was closed, and OpenSSH 10 leaves that to us."""
+    cluster.configure("Host dropped\nProxyCommand sh -c 'read -r banner'\n")
+    cluster.on_login(cluster.workers[0], "exit 1")
+    assert "closed" in run_on(cluster, "dropped").stderr
+    assert run_on(cluster, "alpha").errors == ["error: host alpha: ssh exited"]
+
+
 def test_host_list_from_a_pipe(cluster: SshCluster) -> None:
     shell = ("bash", "-c", 'exec "$@" --hosts <(echo alpha)', "bash")
     assert run(SCRIPT, prefix=(*cluster.prefix, *shell)) == SUCCESS

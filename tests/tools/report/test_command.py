@@ -1,6 +1,7 @@
 """Tests for the options and errors of `daadkvs report`."""
 
 import re
+import shutil
 import subprocess
 import sys
 import xml.etree.ElementTree as ElementTree
@@ -9,9 +10,11 @@ from typing import Any
 
 import pytest
 from support import forking
+from support.grades import hand_in
 from support.pages import report
 
-from scripts.dev.driver import ROOT, run
+from scripts.dev.browser import FLAGS
+from scripts.dev.driver import ROOT, run, wait_until
 
 
 @pytest.mark.long
@@ -68,6 +71,19 @@ def test_garbage_is_an_error(garbage: bytes, name: str, tmp_path: Path) -> None:
     done = report(tmp_path, "-o", tmp_path / "report.html")
     assert done.returncode == 1
     assert re.fullmatch(rf"error: {tmp_path}(/{name})?: .*\n", done.stderr)
+
+
+@pytest.mark.long
+def test_open_in_a_real_browser(small_report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The browser prints the document after the page's script has run. The file's name needs escaping in a URL."""
+    if not (shell := shutil.which("chromium-headless-shell")):
+        pytest.skip("needs chromium-headless-shell")
+    dump = f'{shell} {" ".join(FLAGS)} --user-data-dir=profile --virtual-time-budget=20000 --dump-dom "$1"'
+    hand_in(tmp_path, {"browser": f'#!/bin/sh\ncd "{tmp_path}"\n{dump} > part; mv part document\n'})
+    monkeypatch.setenv("BROWSER", str(tmp_path / "browser"))
+    assert report(small_report.parent / "trace", "-o", tmp_path / "run #1?.html", "--open").returncode == 0
+    wait_until((tmp_path / "document").exists, "the browser")
+    assert re.search(r"<html [^>]*data-ready", (tmp_path / "document").read_text())
 
 
 def test_unwritable_output(small_report: Path, tmp_path: Path) -> None:
