@@ -59,7 +59,8 @@ class _ScriptWriter(ScriptBuilder):
         for server in self._servers[: -1 if rng.random() < 0.2 else None]:
             self._add("joinServer", server)
         openings = [self._get, self._split, self._form_chain if len(self._servers) > 2 else self._restart]
-        rng.choices([*openings, self._swap_writers, self._read_and_move], (1.5, 3, 4, 1.5, 0.7))[0]()
+        openings += [self._swap_writers, self._read_and_move, self._restart]
+        rng.choices(openings, (1.5, 3, 4, 1.5, 0.7, 1))[0]()
         weights = self._choose_actions()
         for action in rng.choices([*weights], [*weights.values()], k=rng.randint(2, 20)):
             if len(self._script) < _MAX_LINES:
@@ -165,7 +166,7 @@ class _ScriptWriter(ScriptBuilder):
         if len(self._network.running) < 2:
             return
         clients = self._clients[0], self._other_client(self._clients[0])
-        servers, key = self._rng.sample(sorted(self._network.running), 2), self._rng.choice(self._keys)
+        servers, key = self._shuffled_servers()[:2], self._rng.choice(self._keys)
         self._isolate(servers[0])
         for client, server in zip(clients, servers, strict=True):
             self._move(client, server)
@@ -179,10 +180,7 @@ class _ScriptWriter(ScriptBuilder):
         client, key = self._client(), self._rng.choice(self._keys)
         self._put(client, key)
         self._stabilize()
-        servers = self._rng.sample(sorted(self._network.running), min(3, len(self._network.running)))
-        for server in (*servers, servers[0]):
-            self._move(client, server)
-            self._add("get", client, key=key)
+        self._read_in_turn(client, self._shuffled_servers()[:3], [key])
 
     def _write_and_move(self) -> None:
         """Have a client overwrite its own writes on another server, after reading a key that it wrote before them."""
@@ -241,16 +239,13 @@ class _ScriptWriter(ScriptBuilder):
 
     def _check_convergence(self) -> None:
         """Stabilize and read all stores, perhaps after restoring all links."""
-        servers = sorted(self._network.running)
         if self._rng.random() < 0.3:
-            for pair in combinations(servers, 2):
-                self._add("createConnection", *pair)
+            self._link([*combinations(sorted(self._network.running), 2)])
         self._client()  # for the markers between the stores
         self._add("stabilize")
         for client in self._clients[:2]:
             self._add("get", client, key=self._keys[0])
-        for server in servers:
-            self._add("printStore", server)
+        self._print_stores()
 
     # -- faults --------------------------------------------------------------------------------------------
 
@@ -269,10 +264,8 @@ class _ScriptWriter(ScriptBuilder):
     def _form_chain(self) -> None:
         """Leave only a chain of links, in the order of the ids, the joins or neither, and write at each end."""
         servers = [server for server in self._servers if server in self._network.running]
-        chain = self._rng.choice((servers, sorted(servers), self._rng.sample(servers, len(servers))))
-        for pair in combinations(chain, 2):
-            if pair not in pairwise(chain):
-                self._add("breakConnection", *pair)
+        chain = self._rng.choice((servers, sorted(servers), self._shuffled_servers()))
+        self._link([*pairwise(chain)])
         for client, end in zip(self._clients, self._rng.sample((chain[0], chain[-1]), 2), strict=False):
             self._connect(client, end)
             self._put(client)
@@ -295,18 +288,24 @@ class _ScriptWriter(ScriptBuilder):
             self._put()
 
     def _restart(self) -> None:
-        """Restart a client's server, and have another client write there before the server can have caught up."""
+        """Restart a client's server, and have another client write there before the server can have caught up.
+
+        If the server counts from 0 again, the new write may get the version of a replicated write, or of a lost one.
+        """
         if self._count("killServer") == _MAX_KILLS:
             return
         writer, key = self._client(), self._rng.choice(self._keys)
         server = self._any(self._network.servers_of(writer))
-        if self._rng.random() < 0.7:
-            self._put(writer, key)
+        self._put(writer, key)
+        if is_replicated := self._rng.random() < 0.7:
             self._stabilize()
         self._add("killServer", server)
         self._add("joinServer", server)
         client = self._any(set(self._clients) - {writer} or self._clients)
         self._move(client, server)
-        self._put(client, key)
+        if is_replicated and self._rng.random() < 0.7:
+            self._isolate(server)
+        self._put(client, key if is_replicated else self._rng.choice((key, b"other")))
+        self._read_in_turn(client if is_replicated else writer, (server, self._other_server(client)), [key])
         if self._rng.random() < 0.5 and self._count("stabilize") < _MAX_STABILIZES:
             self._check_convergence()

@@ -1,6 +1,7 @@
 """The steps that all generators of random scripts share."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from itertools import combinations
 from random import Random
 
 from base.formats.commands import Command, CommandName
@@ -51,9 +52,28 @@ class ScriptBuilder:
             self._add("breakConnection", client, other)
         self._connect(client, server)
 
+    def _read_in_turn(self, client: int, servers: Sequence[int], keys: Sequence[bytes]) -> None:
+        """Have a client read the same keys on each of these servers, and again on the first."""
+        for server in (*servers, servers[0]):
+            self._move(client, server)
+            for key in keys:
+                self._add("get", client, key=key)
+
     def _other_server(self, client: int) -> int:
         """Choose a server that the client is not connected to, if there is one."""
         return self._any(self._network.running - self._network.servers_of(client) or self._network.running)
+
+    def _link(self, links: Sequence[tuple[int, int]]) -> None:
+        """Leave exactly these links between the running servers."""
+        for pair in combinations(sorted(self._network.running), 2):
+            self._add("createConnection" if pair in links or pair[::-1] in links else "breakConnection", *pair)
+
+    def _shuffled_servers(self) -> list[int]:
+        return self._rng.sample(sorted(self._network.running), len(self._network.running))
+
+    def _print_stores(self) -> None:
+        for server in sorted(self._network.running):
+            self._add("printStore", server)
 
     def _isolate(self, server: int) -> None:
         for other in sorted(self._network.running - {server}):
