@@ -29,12 +29,6 @@ _PR_SET_DUMPABLE = 4
 _PR_SET_CHILD_SUBREAPER = 36
 _PR_SET_NO_NEW_PRIVS = 38
 
-_CLONE_NEWNS = 0x00020000
-_CLONE_NEWIPC = 0x08000000
-_CLONE_NEWUSER = 0x10000000
-_CLONE_NEWPID = 0x20000000
-_CLONE_NEWNET = 0x40000000
-
 MS_RDONLY = 0x1
 MS_NOSUID = 0x2
 MS_NODEV = 0x4
@@ -102,7 +96,7 @@ def enter() -> None:
 
     After a failure the namespaces may be half set up, so the process should exit.
     """
-    _unshare(_CLONE_NEWUSER | _CLONE_NEWNET | _CLONE_NEWIPC)
+    _unshare(user=True, network=True)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         request = fcntl.ioctl(control, _SIOCGIFFLAGS, struct.pack("16sh22x", b"lo", 0))
         (flags,) = struct.unpack_from("h", request, 16)
@@ -112,16 +106,19 @@ def enter() -> None:
 def enter_with_network() -> None:
     """Like `enter`, but keep the machine's network."""
     try:
-        _unshare(_CLONE_NEWIPC)  # In a user namespace, root couldn't change the owner of a file, as tar does.
+        _unshare(user=False, network=False)  # In a user namespace, root couldn't change a file's owner, as tar does.
     except PermissionError:
-        _unshare(_CLONE_NEWUSER | _CLONE_NEWIPC)
+        _unshare(user=True, network=False)
 
 
-def _unshare(flags: int) -> None:
-    """Enter new mount and PID namespaces, and those in *flags*."""
+def _unshare(*, user: bool, network: bool) -> None:
+    """Enter new mount, PID and IPC namespaces, and optionally a user and a network namespace."""
+    if sys.platform != "linux":
+        raise OSError("namespaces need Linux")
     uid, gid = os.geteuid(), os.getegid()
-    _check(_LIBC.unshare(flags | _CLONE_NEWNS | _CLONE_NEWPID))
-    if flags & _CLONE_NEWUSER:
+    optional = (os.CLONE_NEWUSER if user else 0) | (os.CLONE_NEWNET if network else 0)
+    os.unshare(os.CLONE_NEWNS | os.CLONE_NEWPID | os.CLONE_NEWIPC | optional)
+    if user:
         for name, text in (("setgroups", "deny"), ("uid_map", f"{uid} {uid} 1"), ("gid_map", f"{gid} {gid} 1")):
             with open(f"/proc/self/{name}", "w") as file:
                 file.write(text)
