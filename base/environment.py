@@ -30,8 +30,8 @@ OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", 
 PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
 """The packages that an installation brings."""
 
-_OLDEST_VERSIONS = {"rpyc": (5, 2), "msgpack": (1, 0)}
-"""Older versions can be imported, but fail in use. pyproject.toml asks for newer ones, which are the tested ones."""
+_OLDEST_VERSIONS = {"rpyc": (6, 0), "msgpack": (1, 0)}
+"""Older versions can be imported, but fail in use."""
 
 _EXTRAS = (
     "chardet",

@@ -185,8 +185,7 @@ _CLOSE_REASON = -1
 
 def close_reason_frame(error: BaseException) -> bytes:
     """Encode a frame that tells the caller why its connection is being closed."""
-    kind, body = consts.MSG_EXCEPTION, (_CLOSE_REASON, _boxed_error(error))
-    data = brine.dump((kind, *body)) if rpyc.__version__.startswith("5.") else brine.I1.pack(kind) + brine.dump(body)
+    data = brine.I1.pack(consts.MSG_EXCEPTION) + brine.dump((_CLOSE_REASON, _boxed_error(error)))
     return Channel.FRAME_HEADER.pack(len(data), 0) + data + Channel.FLUSHER  # type: ignore[no-any-return]
 
 

@@ -6,22 +6,14 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-import rpyc
 from rpyc.core import brine, consts
 from support.lone_server import served
 
 from base.rpc import addresses, interrupts, transport
-from base.rpc.connection import SERVICE_ID, close_reason_frame
+from base.rpc.connection import SERVICE_ID
 from base.rpc.stream import Channel
 from scripts.dev.driver import LIMIT_SECONDS
 from vector_clock import Replica
-
-
-def test_close_reason_for_rpyc_5(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It decodes a message as one tuple, whereas version 6 expects the kind in a byte of its own."""
-    monkeypatch.setattr(rpyc, "__version__", "5.3.0")
-    kind, _, error = brine.load(close_reason_frame(MemoryError())[Channel.FRAME_HEADER.size :])
-    assert (kind, error[1]) == (consts.MSG_EXCEPTION, ("out of memory",))
 
 
 def test_notifications_never_block_the_peer(socket_folder: Path) -> None:
