@@ -8,8 +8,8 @@ Every entry point calls `enter` before its other imports:
 
     environment.enter(__name__)
 
-This module must parse in Python 3.6, so that it can tell users that their `python3` is too old. It imports only `os`
-and `sys` until it knows that PYTHONPATH can't shadow the standard library.
+This module and the entry points must parse in Python 3.8, so that they can tell users that their `python3` is too old.
+This module imports only `os` and `sys` until it knows that PYTHONPATH can't shadow the standard library.
 """
 
 import os

@@ -131,11 +131,8 @@ def test_old_python_restarts_or_reports(checkout: Path) -> None:
 
 
 def test_version_check_parses_in_old_python() -> None:
-    for program in (ROOT / "master.py", ROOT / "daadkvs.py", *(ROOT / "scripts" / name for name in SCRIPTS)):
-        ast.parse(program.read_text(), program, feature_version=(3, 8))
-    text = (ROOT / "base" / "environment.py").read_text()
-    ast.parse(text, feature_version=(3, 7))
-    assert "from __future__ import annotations" not in text  # Python 3.6 does not know it
+    for name in ("master.py", "daadkvs.py", "base/environment.py", *(f"scripts/{name}" for name in SCRIPTS)):
+        ast.parse((ROOT / name).read_text(), name, feature_version=(3, 8))
 
 
 @needs_venv
