@@ -95,7 +95,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
         return
     if may_restart and packages and sys.prefix == sys.base_prefix and venv_has(packages):
         _restart_in_venv()  # first, because whatever is imported here must be imported again
-    if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
+    if not sys.flags.ignore_environment and any(variable.startswith("PYTHON") for variable in os.environ):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         del os.environ[variable]
@@ -128,9 +128,9 @@ def _require(packages: "Iterable[str]") -> None:
 
 
 def require_versions(*packages: str) -> None:
-    """Exit with an error if one of these packages is too old. Each must have been imported, so this costs nothing."""
+    """Exit with an error if one of these packages is too old. Pass only packages that the program imports anyway."""
     for package in packages:
-        module, oldest = sys.modules[package], _OLDEST_VERSIONS[package]
+        module, oldest = __import__(package), _OLDEST_VERSIONS[package]
         version = getattr(module, "__version__", None) or module.version  # a string or a tuple
         parts = version.split(".") if isinstance(version, str) else [str(part) for part in version]
         if all(map(str.isdecimal, parts[:2])) and tuple(map(int, parts[:2])) < oldest:
@@ -271,11 +271,6 @@ def advice(missing: "Iterable[str]" = ()) -> str:
     if all(package in PACKAGES for package in missing):
         return f"{_MAKE}, or `pip install -r requirements.txt` in a virtual environment"
     return "run `make check` to add them to .venv"
-
-
-def _is_used_by_python(variable: str) -> bool:
-    """Return whether Python reads this variable. Container images set unrelated ones, such as PYTHON_VERSION."""
-    return variable.startswith("PYTHON") and variable[6:7].isalpha()
 
 
 def _restart(python: str) -> "NoReturn":

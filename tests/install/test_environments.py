@@ -31,6 +31,7 @@ VARIABLES = {
     "PYTHONUNBUFFERED": "1",
     "PYTHONIOENCODING": "ascii",
     "PYTHONUTF8": "0",
+    "PYTHON_LAZY_IMPORTS": "all",
     "LC_ALL": "C",
 }
 FATAL = {"PYTHONHOME": "/nowhere", "PYTHONVERBOSE": "1", "PYTHONMALLOC": "nonsense"}
@@ -69,10 +70,10 @@ def test_master_py_ignores_python_variables(variable: str, user_modules: Path) -
 
 
 @needs_venv
-@pytest.mark.parametrize("options", [["-P"], ["-I"], ["-E"], ["-O"], ["-X", "utf8"], ["-W", "error"]], ids=" ".join)
-def test_python_options_have_no_effect(options: list[str], user_modules: Path) -> None:
+@pytest.mark.parametrize("option", ["-P", "-I", "-E", "-O", "-Xutf8", "-Xlazy_imports=all", "-Werror"])
+def test_python_options_have_no_effect(option: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE), (bare_python(), {})):
-        assert_runs([python, *options, str(ROOT / "master.py")], user_modules.parent, variables)
+        assert_runs([python, option, str(ROOT / "master.py")], user_modules.parent, variables)
 
 
 @needs_venv
@@ -98,6 +99,12 @@ def test_make_ignores_variables(checkout: Path, user_modules: Path) -> None:
     )
     assert (done.returncode, errors(done)) == (0, ["running script"])
     assert "k:v\n" in done.stdout
+
+
+def test_variables_with_an_underscore_are_ignored() -> None:
+    environment = {**os.environ, "PYTHON_COLORS": "1"}
+    environment = {name: value for name, value in environment.items() if not re.match("PYTHON[A-Z]|FORCE_COLOR", name)}
+    assert b"\x1b" not in subprocess.check_output([sys.executable, ROOT / "master.py", "--help"], env=environment)
 
 
 def test_package_variables_are_ignored() -> None:
