@@ -671,8 +671,11 @@ def _program(*path: str) -> list[str]:
 
 
 def _child_environment() -> dict[str, str]:
-    """Return our variables, and one that tells a program that the API has started it (see command_line.py)."""
-    return {**os.environ, "DAADKVS_FOR_API": "1"}
+    """Return our variables, and one that tells a program that the API has started it (see command_line.py).
+
+    Its stderr becomes the text of exceptions, so NO_COLOR overrides a FORCE_COLOR.
+    """
+    return {**os.environ, "DAADKVS_FOR_API": "1", "NO_COLOR": "1"}
 
 
 def _run_tool(name: str, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:

@@ -335,6 +335,15 @@ def test_startup_errors(options: tuple[str, ...], why: str) -> None:
 
 
 @pytest.mark.long
+def test_errors_have_no_colour_codes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    with pytest.raises(DaadkvsError, match="--timeout") as refused:
+        Run("--timeout=soon")
+    assert "\x1b" not in str(refused.value)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("options", [["-"], ["/dev/stdin"], ["/dev/fd/0"], ["--timeout", "5"]], ids=" ".join)
 def test_arguments_that_are_not_script_files(options: list[str]) -> None:
     with Run(*options, trace=False) as run:
