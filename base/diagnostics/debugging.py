@@ -29,6 +29,9 @@ SHORTAGES = (errno.ENOMEM, errno.EAGAIN, errno.EMFILE, errno.ENFILE, errno.ENOSP
 
 SPARE_BYTES = 1 << 20
 
+BASIC_REPL = "PYTHON_BASIC_REPL"
+"""The variable that turns off pdb's line editor, which would make the terminal raw at every later SIGCONT."""
+
 _run_directory: str | None = None  # None outside a run, and on other machines
 _terminal: str | None = None
 _is_local = False
@@ -61,6 +64,7 @@ def install_hooks() -> None:
     threading.excepthook = lambda details: report_bug(details.exc_value)
     if sys.breakpointhook is sys.__breakpointhook__:
         sys.breakpointhook = _breakpoint
+    os.environ[BASIC_REPL] = "1"
 
 
 # -- bugs --------------------------------------------------------------------------------------------------

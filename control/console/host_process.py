@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Callable
 
+from base.diagnostics.debugging import BASIC_REPL
 from control.console.signals import SIGNALS
 
 
@@ -15,6 +16,7 @@ def run_and_restore(main: Callable[[], int]) -> int:
     handlers = {signum: signal.getsignal(signum) for signum in (*SIGNALS, signal.SIGCHLD)}
     hooks = sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
     blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
+    had_basic_repl = bool(os.environ.get(BASIC_REPL))
     try:
         return main()
     finally:
@@ -24,3 +26,5 @@ def run_and_restore(main: Callable[[], int]) -> int:
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
         os.umask(umask)
         gc.unfreeze()
+        if not had_basic_repl:
+            os.environ.pop(BASIC_REPL, None)
