@@ -296,8 +296,10 @@ def _events(path: Path) -> Iterator[TraceEvent]:
         raise TraceError(f"{path}: {error.strerror}") from error
     except (MemoryError, msgpack.BufferFull) as error:
         raise TraceError(f"{path}: an event is too large to read; the file may be corrupt") from error
-    except (ValueError, TypeError) as error:
-        raise TraceError(f"{path}: this is not a trace: {error}") from error
+    except msgpack.StackError as error:
+        raise TraceError(f"{path}: this is not a trace: an event is nested too deeply") from error
+    except (ValueError, TypeError) as error:  # msgpack.FormatError has no text
+        raise TraceError(f"{path}: this is not a trace: {str(error) or 'it is not valid msgpack'}") from error
 
 
 def with_vector_clocks(traces: Traces) -> Iterator[tuple[str, TraceEvent, dict[str, int]]]:

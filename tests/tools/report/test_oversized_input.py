@@ -54,12 +54,12 @@ def test_oversized_history(trace: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("option", ["--output", "--shiviz"])
 @pytest.mark.parametrize(
     "content",
-    [b"\xdd\x7f\xff\xff\xf0", b"\x91" * 5000, b"\x94\x01\x01\xa6called\x80"],
-    ids=["huge", "nested", "no details"],
+    [b"\xdd\x7f\xff\xff\xf0", b"\x91" * 5000, b"\xc1", b"\x94\x01\x01\xa6called\x80"],
+    ids=["huge", "nested", "invalid byte", "no details"],
 )
 def test_corrupt_trace(content: bytes, option: str, tmp_path: Path) -> None:
     (tmp_path / "input").touch()
     (tmp_path / "master.trace").write_bytes(content)
     result = run_limited(tmp_path, "report", ".", option, "out")
     assert result.returncode == 1
-    assert re.fullmatch(r"error: .*\n", result.stderr)
+    assert re.fullmatch(r"error: .*[^: ]\n", result.stderr)
