@@ -117,7 +117,4 @@ def _is_timestamp(found: Any) -> bool:
 
 def _short(found: Any) -> str:
     """Abbreviate an unexpected JSON value."""
-    try:
-        return show(json.dumps(found))
-    except RecursionError:
-        return "(deeply nested)"
+    return show(json.dumps(found))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
 from base.system.display import counted, printable
+from base.system.nesting import NestingError, check_nesting
 from base.system.text import NotTextError, lines_of
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, Violations, show
 from checking.history.membership import InvalidHistoryError
@@ -103,8 +104,9 @@ def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -
 
 
 def _parse(raw: bytes) -> Any:
-    """Parse a line of JSON, in half the time of `json.loads`. Raises ValueError or RecursionError."""
+    """Parse a line of JSON, in half the time of `json.loads`. Raises ValueError."""
     text = raw.decode("utf-8", "surrogatepass").strip(" \t\n")
+    check_nesting(text)
     entry, end = _DECODER.raw_decode(text)
     if end < len(text):
         raise ValueError("text after the JSON value")
@@ -114,7 +116,7 @@ def _parse(raw: bytes) -> Any:
 def _is_json(raw: bytes) -> bool:
     try:
         _parse(raw)
-    except ValueError, RecursionError:
+    except ValueError:
         return False
     return True
 
@@ -125,7 +127,7 @@ def _read_header(raw: bytes) -> Checker:
         if header["history"] == FORMAT:
             return Checker(header)
         version = show(repr(header["history"]))
-    except ValueError, KeyError, TypeError, RecursionError:
+    except ValueError, KeyError, TypeError:
         raise UnknownVerdictError(_NO_HEADER) from None
     raise UnknownVerdictError(f"line 1: the history's format is {version}; this program reads format {FORMAT}")
 
@@ -133,8 +135,8 @@ def _read_header(raw: bytes) -> Checker:
 def _add_line(checker: Checker, line: int, raw: bytes) -> None:
     try:
         entry = _parse(raw)
-    except RecursionError:
-        raise UnknownVerdictError(f"line {line} is nested too deeply") from None
+    except NestingError as error:
+        raise UnknownVerdictError(f"line {line} is {error}") from None
     except ValueError:
         raise UnknownVerdictError(f"line {line} is not JSON") from None
     if defect := find_defect(entry):

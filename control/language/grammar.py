@@ -16,6 +16,7 @@ from base.formats.limits import MAX_KEY as MAX_KEY
 from base.formats.limits import MAX_LINE as MAX_LINE
 from base.formats.limits import MAX_VALUE as MAX_VALUE
 from base.system.display import counted, printable
+from base.system.nesting import NestingError, check_nesting
 from base.system.text import WHITESPACE_PATTERN, from_text, may_have_invisible, read_word, to_text
 from node.protocol.shaping import Shape
 
@@ -276,11 +277,14 @@ def is_json(line: bytes | bytearray) -> bool:
 
 def _parse_json(line: bytes) -> Command | Inspection:
     try:
-        fields = json.loads(to_text(line))
+        check_nesting(text := to_text(line))
+        fields = json.loads(text)
     except json.JSONDecodeError as error:
         raise CommandError(f"invalid JSON: {error.msg}: column {error.colno}") from None
-    except ValueError, RecursionError, MemoryError:
-        raise CommandError("invalid JSON: too large or too deeply nested") from None
+    except NestingError as error:
+        raise CommandError(f"invalid JSON: {error}") from None
+    except ValueError, MemoryError:
+        raise CommandError("invalid JSON: too large") from None
     if not isinstance(fields.get("f"), str):
         raise CommandError('a JSON command needs the name of the command in "f"')
     name = _command_name(fields["f"].encode("utf-8", "replace"), _PROGRAM_COMMANDS)

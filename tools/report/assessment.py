@@ -3,13 +3,13 @@
 The checkers are imported when they are used, since they take as long to load as a short report takes to build.
 """
 
-import json
 from collections import defaultdict, deque
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args
 
 from base.system.display import shown
+from base.system.nesting import load_json
 from base.system.text import clean, is_blank_or_comment, lines_of, read_file, stripped
 from control.language import grammar
 from control.language.examples import DIRECTION
@@ -54,8 +54,8 @@ def _entries(history: Path) -> dict[int, dict[str, Any]]:
     with history.open("rb") as file:
         for line, raw in enumerate(lines_of(file), 1):
             try:
-                entry = json.loads(raw)
-            except ValueError, RecursionError:
+                entry = load_json(raw)
+            except ValueError:
                 continue
             if isinstance(entry, dict) and {"f", "type", "process", "value"} <= entry.keys():
                 entries[line] = entry

@@ -1,6 +1,5 @@
 """Tests of the verdict on malformed and incomplete histories."""
 
-import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -27,7 +26,7 @@ def dropped(text: str) -> str:
         (lambda text: "".join(text.splitlines(keepends=True)[1:]), "not the header"),
         (lambda text: text.replace('"history": 1', '"history": 2'), "the history's format is 2"),
         (lambda text: text + "nonsense\n", "line 10 is not JSON"),
-        (lambda text: text + "[" * 100_000 + "\n", "line 10 is nested too deeply"),
+        (lambda text: text + "[" * 101 + "]" * 101 + "\n", "line 10 is nested more than 100 levels deep"),
         (lambda text: text.replace('"timestamp": 1', f'"timestamp": {1 << 70}'), "invalid server or timestamp"),
         (lambda text: "[" * 100_000 + "\n", "not the header"),
         (lambda text: text + "{}\n", "line 10: malformed entry"),
@@ -144,13 +143,6 @@ def test_violation_after_gap_is_unknown(gap: dict[str, Any], tmp_path: Path) -> 
     verdict = verdict_of(bad, tmp_path)
     assert verdict.verdict == "unknown"
     assert gap["error"] in verdict.why or "may or may not" in verdict.why
-
-
-def test_nesting_near_the_recursion_limit(tmp_path: Path) -> None:
-    """A value may be shallow enough to parse but too deep to quote in the message."""
-    text = to_jsonl(HEADER, put_and_get())
-    for depth in range(sys.getrecursionlimit() - 150, sys.getrecursionlimit()):
-        assert verdict_of(text.replace("[0]", "[" * depth + "]" * depth), tmp_path).verdict == "unknown"
 
 
 def _with(lines: list[dict[str, Any]], trouble: str) -> str:

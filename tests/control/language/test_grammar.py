@@ -333,7 +333,7 @@ def test_json_commands(as_json: bytes, as_line: bytes) -> None:
 
 INVALID_OBJECTS = {
     "invalid JSON": b'{"f": "get"',
-    "too deeply nested": b'{"f": ' + b"[" * 200_000,
+    "nested more than 100 levels deep": b'{"f": ' + b"[" * 100,
     "too large": b'{"f": ' + b"1" * 5000 + b"}",
     'the name of the command in "f"': b"{}",
     "did you mean stabilize": b'{"f": "stablize"}',
