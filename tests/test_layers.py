@@ -166,6 +166,7 @@ def test_history_checker_is_independent_of_the_store() -> None:
     shared = {
         "base.formats.causes",
         "base.formats.commands",
+        "base.system.nesting",
         "base.system.text",
         "base.system.display",
         "base.formats.limits",
