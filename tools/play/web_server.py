@@ -29,6 +29,7 @@ from urllib.parse import unquote
 
 from base.formats.commands import UnsupportedCommandError
 from base.system.display import capital
+from base.system.nesting import load_json
 from base.system.text import NotTextError
 from daadkvs import DaadkvsError
 from tools.play.api import InputError, PlayApi
@@ -197,14 +198,14 @@ class _Handler(BaseHTTPRequestHandler):
             return _json(self._dispatch(self.rfile.read(int(size))))
         except (InputError, NotTextError, UnsupportedCommandError) as error:  # a user's mistake is not an HTTP error
             return _refusal(error)
-        except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError) as error:
+        except (ValueError, TypeError, LookupError, AttributeError, OverflowError) as error:
             raise RequestError(HTTPStatus.BAD_REQUEST, f"malformed request: {error}") from error
 
     def _dispatch(self, body: bytes) -> Json:
         server = self.server
         path, _, query = self.path.partition("?")
         if path == "/ticket":
-            return {"secret": server.redeem(str(json.loads(body)["ticket"]))}
+            return {"secret": server.redeem(str(load_json(body)["ticket"]))}
         if not _matches(self.headers.get("Daadkvs-Secret", ""), server.secret):
             raise RequestError(
                 HTTPStatus.FORBIDDEN, "open the address shown in the terminal, including the part after #"
@@ -215,7 +216,7 @@ class _Handler(BaseHTTPRequestHandler):
         if path == "/open":
             server.api.open(body, unquote(query), adjusts_gossip=True)
             return {}
-        reply = server.api.handle(path, json.loads(body))
+        reply = server.api.handle(path, load_json(body))
         if reply is None:
             raise RequestError(HTTPStatus.NOT_FOUND, "there is no such request")
         return reply
