@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
 from tools.grading.results.record import ClassRecord
@@ -68,7 +69,7 @@ def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> 
     and to the folders of the submissions that it was *given*.
     """
     try:
-        data = json.loads(file.read_bytes())
+        data = load_json(file.read_bytes())
         if data["version"] > VERSION:
             raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
         if data["version"] == 1:
@@ -79,7 +80,7 @@ def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> 
         records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
     except OSError as error:
         raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
-    except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
+    except (ValueError, TypeError, LookupError, AttributeError) as error:
         raise damaged(file) from error
 
     def matches(record: ClassRecord) -> int:

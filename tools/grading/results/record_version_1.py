@@ -4,13 +4,13 @@ That release put a copy of the record beside every output, as `.NAME.record`. If
 handed out, its copy went above that folder, as `.pages%marks.csv.record`. A copy counted only while its output existed.
 """
 
-import json
 import os
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from base.system.files import exists
+from base.system.nesting import load_json
 from control.output_paths import OutputError
 
 
@@ -23,7 +23,7 @@ def records_of(output: Path) -> list[Path]:
 def is_copy(file: Path, time: int) -> bool:
     """Check whether a file is a copy of the record of version 1 that has this `time`."""
     with suppress(OSError, ValueError, TypeError, KeyError):
-        data = json.loads(file.read_bytes())
+        data = load_json(file.read_bytes())
         return bool(data["version"] == 1 and data["time"] == time)
     return False
 
