@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
 from base.system.display import printable
+from base.system.nesting import TOML, check_nesting
 from base.system.text import first_invisible
 
 VISIBILITIES = ("visible", "hidden", "after_due_date", "after_published")
@@ -200,15 +201,14 @@ def parse_toml(text: str) -> dict[str, Any]:
     """Parse TOML within bounds on time and memory. Raises SettingError."""
     if len(text) > MAX_SETTINGS_BYTES:
         raise SettingError(f"the settings are larger than the limit of {MAX_SETTINGS_BYTES >> 20} MiB")
+    if _DEEP_KEY.search(text):
+        raise SettingError("the settings are nested too deeply")
     try:
-        if not _DEEP_KEY.search(text):
-            return tomllib.loads(text)
-    except RecursionError:
-        pass
+        check_nesting(text, TOML)
+        return tomllib.loads(text)
     except ValueError as error:
         hidden = first_invisible(text.encode())
         raise SettingError(f"{error}; it contains {hidden}, which is invisible" if hidden else str(error)) from None
-    raise SettingError("the settings are nested too deeply")
 
 
 def normalize_name(name: str) -> str:

@@ -127,7 +127,7 @@ def test_oversized_test_is_skipped(tests: Path, name: str) -> None:
 
 def test_deeply_nested_header(tests: Path) -> None:
     (tests / "one.txt").write_text("#: tags = " + "[" * 5000)
-    assert contents(tests) == (["two"], ["one.txt: its header is not TOML: the settings are nested too deeply"])
+    assert contents(tests) == (["two"], ["one.txt: its header is not TOML: nested more than 100 levels deep"])
 
 
 def test_case_survives_json() -> None:
