@@ -21,8 +21,14 @@ from base.system.text import read_file
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import shortage
 
-_SUFFIX = re.compile(r"\.(zip|tar|tgz|tar\.(gz|bz2|xz)|rar|7z)$", re.IGNORECASE)
-"""RAR and 7z can't be unpacked, but recognising them gives a clearer error than executing them."""
+SUFFIXES = (
+    *(".zip", ".tar", ".tar.gz", ".tgz", ".taz", ".tar.bz2", ".tbz", ".tbz2", ".tz2"),
+    *(".tar.xz", ".txz", ".tar.lzma", ".tlz", ".tar.zst", ".tzst"),
+    *(".rar", ".7z", ".tar.lz", ".tar.lz4", ".tar.lzo", ".tar.z"),
+)
+"""The last row can't be unpacked, but recognising such files gives a clearer error than executing them."""
+
+_SUFFIX = re.compile(f"({'|'.join(map(re.escape, SUFFIXES))})$", re.IGNORECASE)
 
 _XZ_MAGIC = b"\xfd7zXZ\0"
 _ZIP_UTF8_FLAG = 0x800
@@ -111,7 +117,7 @@ def _members(archive: Path) -> Iterator[_Member]:
         starts_like_zip = file.read(2) == b"PK"
     if (starts_like_zip or is_zip(archive)) and zipfile.is_zipfile(archive):  # A damaged tar may end in a zip file.
         return _zip_members(archive)
-    raise ArchiveError("it is not a valid zip or tar archive")
+    raise ArchiveError("it is not a valid zip or tar archive, or its compression is not supported")
 
 
 def _tar_members(path: Path) -> Iterator[_Member]:

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from base.system.display import listed
-from tools.grading.intake.archives import stem
+from tools.grading.intake.archives import SUFFIXES, stem
 from tools.grading.intake.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_names
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
 from tools.grading.intake.submissions import Submission
@@ -30,7 +30,7 @@ from tools.grading.intake.submissions import Submission
 NO_SUBMISSION = "No submission"
 """Moodle's status for a student who has handed in nothing."""
 
-_SUFFIXES = (".zip", ".tar", ".tgz", ".gz", ".bz2", ".xz", ".py", ".sh")
+_SUFFIXES = (*SUFFIXES, ".py", ".sh")
 """Suffixes that a cell may add to a submission's name. Others may be part of a login, as in `ann.lee`."""
 
 

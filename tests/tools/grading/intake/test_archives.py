@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from support.grades import hand_in, tarred, zipped
 
-from tools.grading.intake.archives import ArchiveError, Unpacker
+from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, stem
 
 both_formats = pytest.mark.parametrize("pack", [zipped, tarred])
 
@@ -29,6 +29,18 @@ def test_nothing_leaves_the_target(tmp_path: Path, pack) -> None:
     target = unpack(tmp_path, pack(dict.fromkeys(names, "new"), links))
     assert [(path.name, path.read_text()) for path in outside.iterdir()] == [("old", "old")]
     assert [path.name for path in target.iterdir() if path.is_symlink()] == ["here"]
+
+
+@pytest.mark.parametrize(
+    ("suffix", "compression"),
+    [("tar.zst", "zst"), ("TZST", "zst"), ("txz", "xz"), ("tbz2", "bz2"), ("tbz", "bz2"), ("taz", "gz")],
+)
+def test_suffixes_of_tar(tmp_path: Path, suffix: str, compression: str) -> None:
+    archive = tmp_path / f"ann.lee.{suffix}"
+    archive.write_bytes(tarred({"master.py": "pass"}, compression=compression))
+    assert (is_archive(archive), stem(archive.name)) == (True, "ann.lee")
+    Unpacker().unpack(archive, tmp_path / "target")
+    assert (tmp_path / "target/master.py").read_text() == "pass"
 
 
 @both_formats

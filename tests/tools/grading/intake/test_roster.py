@@ -75,6 +75,7 @@ def owners(tmp_path: Path, content: str, *files: str) -> list[int | str | None]:
         ("Ann", 0),
         ("ann ", 0),
         ("ANN.tar.gz", 0),
+        ("ann.tar.zst", 0),
         ("ann.lee", None),
         ("Bob", 2),
         ("BOB", "?"),
