@@ -38,6 +38,7 @@ from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
 from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
+from tools.grading.intake.archives import SUFFIXES as ARCHIVES
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.intake.roster import RosterError, read_roster
@@ -82,7 +83,7 @@ _MAX_MESSAGE_LENGTH = 1000
 
 _TEST_FILE = re.compile(r"^tests\.toml$|[._-](out|output|ans|answers?|expected)(\.[a-z]+)?$", re.IGNORECASE)
 
-_SOURCE_SUFFIXES = (".py", ".sh", ".java", ".go", ".rs", ".c", ".cc", ".cpp", ".h", ".js", ".ts", ".zip", ".gz", ".tgz")
+_SOURCE_SUFFIXES = (".py", ".sh", ".java", ".go", ".rs", ".c", ".cc", ".cpp", ".h", ".js", ".ts", ".gz", *ARCHIVES)
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
