@@ -12,6 +12,7 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
@@ -122,10 +123,10 @@ def _find_files(folder: Path) -> _Files:
     return _Files(outputs, problems)
 
 
-def _entries(folder: Path) -> list[Path]:
-    """List a folder without its hidden files and broken links. Raises SuiteError."""
+def _entries(folder: Path, pattern: str = "[!.]*") -> list[Path]:
+    """List a folder without broken links, and by default without hidden files. Raises SuiteError."""
     try:
-        return [path for path in sorted(folder.iterdir()) if not path.name.startswith(".") and exists(path)]
+        return [path for path in sorted(folder.iterdir()) if fnmatch(path.name.lower(), pattern) and exists(path)]
     except OSError as error:
         raise SuiteError(f"{error.filename}: {error.strerror}") from error
 
@@ -205,7 +206,7 @@ def _has_invalid_lines(case: Case) -> bool:
 
 def read_settings(folder: Path) -> SettingsFile:
     """Read a folder's tests.toml, or return the defaults if it has none. Raises SuiteError."""
-    paths = [path for path in _entries(folder) if path.name.lower() == FILE]
+    paths = _entries(folder, FILE)
     if not paths:
         return SettingsFile()
     if len(paths) > 1:
@@ -327,7 +328,7 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int,
 
 def write_template(folder: Path) -> Path:
     """Write a tests.toml template and return its path. Raises SuiteError, also if the file exists."""
-    path = next((path for path in _entries(folder) if path.name.lower() == FILE), folder / FILE)
+    path = next(iter(_entries(folder, FILE)), folder / FILE)
     text = template(normalize_name(script.stem) for script in _find_files(folder).outputs)
     try:
         if os.path.lexists(path):
