@@ -259,7 +259,7 @@ def _read_setup(options: argparse.Namespace) -> _Setup:
     settings = file.defaults.changed(overrides)
 
     def read(path: Path) -> Case:
-        outputs = [output for output in [path.parent / f"{path.stem}.out"] if output.is_file()]
+        outputs = [output for output in [path.parent / f"{path.stem}.out"] if os.path.lexists(output)]
         # A saved failure may be named like a test, whose table would override its header.
         is_saved = os.path.realpath(path.parent) == os.path.realpath(options.output) != os.path.realpath(folder)
         return read_case(path, outputs, replace(file, tests={}) if is_saved else file, overrides)
