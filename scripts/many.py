@@ -102,7 +102,7 @@ def _jobs(scripts: list[Path], output: Path | None) -> Iterator[ScriptJob]:
     """Yield a job for each script. Raises OSError or ValueError."""
     names: dict[str, Path] = {}
     for given in scripts:
-        found = sorted(given.glob("*.txt")) if given.is_dir() else [given]
+        found = sorted(path for path in given.iterdir() if path.suffix == ".txt") if given.is_dir() else [given]
         if not found:
             raise ValueError(f"{given}: contains no *.txt files")
         for script in found:

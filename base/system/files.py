@@ -124,7 +124,7 @@ def exists(path: Path) -> bool:
 
 def make_folder(path: Path, sync: bool) -> None:
     """Create a directory and its parents; with *sync*, durably. Raises OSError."""
-    missing = [folder for folder in (path, *path.parents) if not folder.exists()]
+    missing = [folder for folder in (path, *path.parents) if not exists(folder)]
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except FileExistsError as error:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import listed
+from base.system.files import exists
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running.folders import student_entries, visible_entries, walk
@@ -195,12 +196,15 @@ class _Candidate(NamedTuple):
 
 
 def actual_name(folder: Path, name: str) -> str | None:
-    """Return the name of a file as it is spelled in a folder, ignoring letter case, or None if it is missing."""
+    """Return the name of a file as it is spelled in a folder, ignoring letter case, or None if it is missing.
+
+    Raises OSError, also for a link that may not be followed.
+    """
     wanted = folder / name
     if os.path.isfile(wanted):
         return name
     for path in sorted(wanted.parent.iterdir()) if os.path.isdir(wanted.parent) else ():
-        if path.name.lower() == wanted.name.lower() and path.is_file():
+        if path.name.lower() == wanted.name.lower() and exists(path) and path.is_file():
             return str(path.relative_to(folder))
     return None
 

@@ -384,7 +384,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
             break
     else:
         missing = " or ".join(name.removeprefix("./") for name in wanted)
-        present = abbreviate([path.name for path in folders.visible_entries(cwd) or sorted(cwd.iterdir())])
+        entries = folders.visible_entries(cwd) or sorted(cwd.iterdir())
+        present = abbreviate([path.name if exists(path) else f"a broken link {path.name}" for path in entries])
         raise SubmissionError(f"there is no {missing} in it{present and ', only '}{present}")
     if _leads_outside(cwd / program, submission):
         raise SubmissionError(f"{program} is a link to a file outside the submission")

@@ -22,6 +22,10 @@ REFUSED = {
         {"README": "text", "report.pdf": "%PDF"},
         "there is no master or master.py in it, only README and report.pdf",
     ),
+    "broken link": (
+        {"kvs.tgz": tarred({"README": "text"}, {"master.py": "gone.py"})},
+        "there is no master or master.py in it, only README and a broken link master.py",
+    ),
     "too deep": (
         {"a/b/c/d/e/f/g/h/i/j/k/" * 2 + "master": SHELL},
         "its folders are nested more than 10 deep, which is as far as the grader searches",
@@ -35,10 +39,13 @@ REFUSED = {
         {"master": "echo a:b\n"},
         "master can't be started: it is not a binary, and has no first line such as #!/bin/sh",
     ),
-    "corrupt": ({"kvs.zip": "PK"}, "kvs.zip can't be unpacked: it is not a valid zip or tar archive"),
+    "corrupt": (
+        {"kvs.zip": "PK"},
+        "kvs.zip can't be unpacked: it is not a valid zip or tar archive, or its compression is not supported",
+    ),
     "rar and report": (
         {"kvs.rar": "Rar!\0", "report.pdf": "%PDF"},
-        "kvs.rar can't be unpacked: it is not a valid zip or tar archive",
+        "kvs.rar can't be unpacked: it is not a valid zip or tar archive, or its compression is not supported",
     ),
 }
 
