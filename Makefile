@@ -14,7 +14,7 @@
 # make lock     pin the dependencies of pyproject.toml in the requirements files;
 #               ARGS=--upgrade upgrades all of them, ARGS="--upgrade-package rpyc" one
 # make help     list these targets
-# Targets create or update .venv as needed. PYTHON=… selects the interpreter for a new .venv.
+# Targets create or update .venv as needed. PYTHON=… selects the interpreter for a new .venv (default: the newest).
 
 # Only the command line overrides these: script(1) on macOS, for example, puts SCRIPT into the environment.
 # Pass arguments through the environment, so that spaces, quotes and dollar signs survive.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs requirements.txt into .venv, which it creates or replaces if necessary. `make` runs this in the checkout.
-# The variable `python` selects the interpreter for a new .venv; the default is the first suitable one.
+# The variable `python` selects the interpreter for a new .venv; the default is the newest suitable one.
 set -eu
 unset PYTHONHOME PYTHONPATH # -E does not apply to the subprocesses of venv and pip
 
@@ -9,21 +9,36 @@ fail() {
     exit 2
 }
 
-unsuitable() { # prints what is wrong with a Python; nothing if it is suitable
+describe() { # prints "MINOR-VERSION PATH" for a suitable Python, and otherwise what is wrong with it
     "$1" -E -c '
-import sys
+import os, sys
+
+def answer(text):
+    os.write(3, text)  # not stdout, where a package may print at start-up
+    sys.exit()
 
 if sys.version_info < (3, 14):
-    print("it is %d.%d" % sys.version_info[:2])
-    sys.exit()
+    answer(("it is %d.%d" % sys.version_info[:2]).encode())
 for module in ("venv", "ensurepip", "ssl"):
     try:
         __import__(module)
     except ImportError:
-        print("it has no module " + module)
-        break
-' 2>/dev/null || echo "it cannot be run"
+        answer(b"it has no module " + module.encode())
+answer(b"%d %s" % (sys.version_info[1], os.fsencode(sys.executable)))
+' 3>&1 >/dev/null 2>&1 || echo "it cannot be run"
 }
+
+# Inside the checkout, pyenv's commands follow .python-version, whose version the user need not have.
+describe_from_outside() (
+    program=$(command -v "$1") || program=$1
+    case $program in /*) ;; *) program=$PWD/$program ;; esac
+    cd .. 2>/dev/null || cd /
+    selected=$(describe "$program")
+    case $selected in [0-9]*) printf '%s\n' "$selected" && exit ;; esac
+    export PYENV_VERSION="${program##*/python}" # installed in pyenv, but not selected
+    installed=$(describe "$program")
+    case $installed in [0-9]*) printf '%s\n' "$installed" ;; *) echo "$selected" ;; esac
+)
 
 reason_to_replace() { # prints nothing if pip can install into .venv without changing anything outside it
     if [ -L .venv ]; then
@@ -41,16 +56,18 @@ elif not os.path.samefile(sys.prefix, ".venv"):
 }
 
 choose_python() { # sets `chosen`
-    reasons=
+    chosen= newest=0 reasons=
     if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.15 python3.14; fi
-    for chosen; do
-        reason=$(unsuitable "$chosen")
-        if [ -z "$reason" ]; then return; fi
-        if [ -n "${python-}" ] || command -v "$chosen" >/dev/null; then
-            reasons="$reasons${reasons:+; }$chosen: $reason"
-        fi
+    for name; do
+        [ -n "${python-}" ] || command -v "$name" >/dev/null || continue
+        found=$(describe_from_outside "$name")
+        case $found in
+        [0-9]*) if [ "${found%% *}" -gt "$newest" ]; then newest=${found%% *} chosen=${found#* }; fi ;;
+        *) reasons="$reasons${reasons:+; }$name: $found" ;;
+        esac
     done
-    fail "Daadkvs needs Python 3.14 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
+    [ -n "$chosen" ] ||
+        fail "Daadkvs needs Python 3.14 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
 }
 
 create_venv() {

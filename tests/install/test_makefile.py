@@ -1,10 +1,12 @@
 """The Makefile: passing arguments, and creating and updating .venv."""
 
 import os
+import platform
 import re
 import shutil
 import signal
 import subprocess
+import sys
 import time
 import venv
 import zipfile
@@ -91,7 +93,7 @@ case $* in
 *' -m pip install '*) [ ! -e offline ] ;;
 *' -m '* | *' master.py'* | *'import pip'*) ;;
 *installed.py*) shift 2 && echo "$@" ;;
-*) exec REAL "$1" -c "import sys; sys.prefix = '.venv'; PRETENCE; $3" ;;
+*) exec REAL "$1" -c "import sys; sys.prefix, sys.executable = '.venv', sys.argv[1]; PRETENCE; $3" "$0" ;;
 esac
 """
 
@@ -105,6 +107,8 @@ class Machine:
         self.pythons = checkout.parent / "pythons, $5 each"
         self.pythons.mkdir()
         self.calls = checkout.parent / "calls"
+        for name in ("python3.14", "python3.15"):  # hide the machine's own, which may be newer than the fakes
+            self.add(name, "sys.exit(1)")
 
     def add(self, name: str, pretence: str = "pass") -> Path:
         """Add a fake Python, which runs the statement *pretence* before any program."""
@@ -141,7 +145,11 @@ def machine(checkout: Path) -> Machine:
     return Machine(checkout)
 
 
-TOO_OLD = "sys.version_info = (3, 13, 5)"
+def as_version(minor: int) -> str:
+    return f"sys.version_info = (3, {minor}, 0)"
+
+
+TOO_OLD = as_version(13)
 
 NO_PIP = "sys.modules['ensurepip'] = None"
 
@@ -165,13 +173,43 @@ def test_no_python_at_all(machine: Machine) -> None:
     assert (done.returncode, errors(done)) == (2, [f"{NEEDS} (/nowhere/python: it cannot be run)"])
 
 
-def test_first_suitable_python_is_chosen(machine: Machine) -> None:
-    machine.add("python3", NO_PIP)
-    machine.add("python3.15")
-    machine.add("python3.14")
+@pytest.mark.parametrize(
+    ("default", "expected"), [(NO_PIP, "python3.15"), (as_version(14), "python3.15"), (as_version(16), "python3")]
+)
+def test_newest_suitable_python_is_chosen(machine: Machine, default: str, expected: str) -> None:
+    machine.add("python3", default)
+    machine.add("python3.15", as_version(15))
+    machine.add("python3.14", as_version(14))
     done = machine.make()
-    assert (done.returncode, machine.set_up_by()) == (0, ["python3.15"])
+    assert (done.returncode, machine.set_up_by()) == (0, [expected])
     assert errors(done) == ["setting up .venv …", "./master is ready: ./master < script"]
+
+
+def test_python_variable_may_be_a_relative_path(machine: Machine) -> None:
+    chosen = os.path.relpath(machine.add("mine"), machine.checkout)
+    assert (machine.make(f"PYTHON={chosen}").returncode, machine.set_up_by()) == (0, ["mine"])
+
+
+@pytest.mark.skipif(not shutil.which("pyenv"), reason="needs pyenv")
+@pytest.mark.parametrize(
+    ("is_selected", "arguments"), [(True, ()), (True, (f"PYTHON={Path(bare_python()).name}",)), (False, ())]
+)
+def test_pyenv_need_not_have_the_checkouts_version(
+    checkout: Path, tmp_path: Path, is_selected: bool, arguments: tuple[str, ...]
+) -> None:
+    """With the real pyenv, whose only Python is this one."""
+    root, version = tmp_path / "pyenv", platform.python_version()
+    (root / "versions").mkdir(parents=True)
+    (root / "versions" / version).symlink_to(sys.base_prefix)
+    (root / "version").write_text(version if is_selected else "system")
+    (checkout / ".python-version").write_text("3.14" if sys.version_info[:2] != (3, 14) else "3.15")
+    (checkout / ".venv").unlink()
+    (checkout / "requirements.txt").write_text(pinned_wheel(tmp_path, "for_tests"))
+    variables = {"PYENV_ROOT": str(root), "PYENV_VERSION": "", "PYENV_DIR": "", "PATH": f"{root}/shims:{os.defpath}"}
+    subprocess.run([shutil.which("pyenv"), "rehash"], env=variables, check=True)
+    done = make(checkout, *arguments, **variables, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(tmp_path))
+    assert done.returncode == 0, done.stderr
+    assert (checkout / ".venv/bin/python").resolve() == Path(bare_python()).resolve()
 
 
 def test_python_variable_selects_interpreter(machine: Machine) -> None:
@@ -183,7 +221,7 @@ def test_python_variable_selects_interpreter(machine: Machine) -> None:
 def test_python_that_needs_its_real_path(machine: Machine) -> None:
     """Older builds from uv can't create an environment if they are started through a symlink."""
     link = machine.pythons / "python3"
-    real = machine.add("real", 'sys.executable = \\"$0\\"')
+    real = machine.add("real")
     link.symlink_to(real)
     assert (machine.make().returncode, machine.set_up_by()) == (0, ["python3"])  # the real path may not last
     shutil.rmtree(machine.checkout / ".venv")
