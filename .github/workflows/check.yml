@@ -27,7 +27,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: python:3.14-trixie
+      image: python:3.15-trixie
       options: --privileged --init --shm-size 2g # tests create namespaces and mount file systems
     steps:
       - uses: actions/checkout@v7
