@@ -11,17 +11,13 @@ from typing import Any
 MAX_NESTING = 100
 """How many arrays, objects or tables may lie within each other."""
 
-
-def _next_bracket(skipped: str) -> re.Pattern[str]:
-    """Return a pattern that ends with the next bracket outside the strings and comments that *skipped* matches."""
-    return re.compile(rf"""(?:[^][{{}}"'#]++|{skipped}|["'#])*+(?:(?P<open>[\[{{])|[]}}]|\Z)""", re.DOTALL)
-
-
+_BRACKET = r"(?P<open>[\[{])|(?P<close>[]}])"
 _STRING = r'"(?:[^"\\]++|\\.)*+"?'  # an unterminated one ends with the text, so that no part is scanned twice
 _MULTILINE_STRING = r'"{3}(?:[^"\\]++|\\.|"(?!""))*+"{0,5}' r"|'{3}(?:[^']++|'(?!''))*+'{0,5}"
 
-JSON = _next_bracket(_STRING)
-TOML = _next_bracket(rf"{_MULTILINE_STRING}|{_STRING}|'[^']*+'?|#[^\n]*+")
+JSON = re.compile(f"{_BRACKET}|{_STRING}", re.DOTALL)
+TOML = re.compile(rf"{_BRACKET}|{_MULTILINE_STRING}|{_STRING}|'[^']*+'?|#[^\n]*+", re.DOTALL)
+"""Each matches a bracket, or else a string or a comment, whose brackets don't count."""
 
 
 class NestingError(ValueError):
@@ -34,8 +30,8 @@ def check_nesting(text: str, syntax: re.Pattern[str] = JSON) -> None:
     if opened <= MAX_NESTING or opened - text.count("], [") <= MAX_NESTING:  # the next item of a list adds no level
         return
     depth = 0
-    for bracket in syntax.finditer(text):
-        depth += 1 if bracket.lastgroup == "open" else -1
+    for token in syntax.finditer(text):
+        depth += (token.lastgroup == "open") - (token.lastgroup == "close")
         if depth > MAX_NESTING:
             raise NestingError(f"nested more than {MAX_NESTING} levels deep")
 
