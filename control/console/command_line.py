@@ -106,9 +106,7 @@ def parse(version: str) -> Arguments:
     for word in sys.argv[1:]:
         if word[:1] in LONG_DASHES and not os.path.lexists(word):
             parser.error(f"{word} begins with a long dash; options begin with -- or -")
-    # argparse takes only the first run of file names, and parse_intermixed_args mishandles `--` in several Pythons.
-    arguments, rest = parser.parse_known_args(namespace=Arguments())
-    arguments.scripts += parser.parse_args(rest).scripts
+    arguments = parser.parse_intermixed_args(namespace=Arguments())
     if os.environ.pop(API_VARIABLE, None):  # the run's other processes must not inherit it
         _refuse_script_files(parser, arguments.scripts)
     if arguments.timeout < SHORTEST_TIMEOUT_SECONDS:
