@@ -8,8 +8,8 @@ Every entry point calls `enter` before its other imports:
 
     environment.enter(__name__)
 
-This module must parse in Python 3.6, so that it can tell users that their `python3` is too old. It imports only `os`
-and `sys` until it knows that PYTHONPATH can't shadow the standard library.
+This module and the entry points must parse in Python 3.8, so that they can tell users that their `python3` is too old.
+This module imports only `os` and `sys` until it knows that PYTHONPATH can't shadow the standard library.
 """
 
 import os
@@ -30,8 +30,8 @@ OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", 
 PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
 """The packages that an installation brings."""
 
-_OLDEST_VERSIONS = {"rpyc": (5, 2), "msgpack": (1, 0)}
-"""Older versions can be imported, but fail in use. pyproject.toml asks for newer ones, which are the tested ones."""
+_OLDEST_VERSIONS = {"rpyc": (6, 0), "msgpack": (1, 0)}
+"""Older versions can be imported, but fail in use."""
 
 _EXTRAS = (
     "chardet",
@@ -98,7 +98,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
         return
     if may_restart and packages and sys.prefix == sys.base_prefix and venv_has(packages):
         _restart_in_venv()  # first, because whatever is imported here must be imported again
-    if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
+    if not sys.flags.ignore_environment and any(variable.startswith("PYTHON") for variable in os.environ):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         removed_variables[variable] = os.environ.pop(variable)
@@ -131,9 +131,9 @@ def _require(packages: "Iterable[str]") -> None:
 
 
 def require_versions(*packages: str) -> None:
-    """Exit with an error if one of these packages is too old. Each must have been imported, so this costs nothing."""
+    """Exit with an error if one of these packages is too old. Pass only packages that the program imports anyway."""
     for package in packages:
-        module, oldest = sys.modules[package], _OLDEST_VERSIONS[package]
+        module, oldest = __import__(package), _OLDEST_VERSIONS[package]
         version = getattr(module, "__version__", None) or module.version  # a string or a tuple
         parts = version.split(".") if isinstance(version, str) else [str(part) for part in version]
         if all(map(str.isdecimal, parts[:2])) and tuple(map(int, parts[:2])) < oldest:
@@ -274,11 +274,6 @@ def advice(missing: "Iterable[str]" = ()) -> str:
     if all(package in PACKAGES for package in missing):
         return f"{_MAKE}, or `pip install -r requirements.txt` in a virtual environment"
     return "run `make check` to add them to .venv"
-
-
-def _is_used_by_python(variable: str) -> bool:
-    """Return whether Python reads this variable. Container images set unrelated ones, such as PYTHON_VERSION."""
-    return variable.startswith("PYTHON") and variable[6:7].isalpha()
 
 
 def _restart(python: str) -> "NoReturn":

@@ -31,6 +31,7 @@ VARIABLES = {
     "PYTHONUNBUFFERED": "1",
     "PYTHONIOENCODING": "ascii",
     "PYTHONUTF8": "0",
+    "PYTHON_LAZY_IMPORTS": "all",
     "LC_ALL": "C",
 }
 FATAL = {"PYTHONHOME": "/nowhere", "PYTHONVERBOSE": "1", "PYTHONMALLOC": "nonsense"}
@@ -69,10 +70,10 @@ def test_master_py_ignores_python_variables(variable: str, user_modules: Path) -
 
 
 @needs_venv
-@pytest.mark.parametrize("options", [["-P"], ["-I"], ["-E"], ["-O"], ["-X", "utf8"], ["-W", "error"]], ids=" ".join)
-def test_python_options_have_no_effect(options: list[str], user_modules: Path) -> None:
+@pytest.mark.parametrize("option", ["-P", "-I", "-E", "-O", "-Xutf8", "-Xlazy_imports=all", "-Werror"])
+def test_python_options_have_no_effect(option: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE), (bare_python(), {})):
-        assert_runs([python, *options, str(ROOT / "master.py")], user_modules.parent, variables)
+        assert_runs([python, option, str(ROOT / "master.py")], user_modules.parent, variables)
 
 
 @needs_venv
@@ -98,6 +99,12 @@ def test_make_ignores_variables(checkout: Path, user_modules: Path) -> None:
     )
     assert (done.returncode, errors(done)) == (0, ["running script"])
     assert "k:v\n" in done.stdout
+
+
+def test_variables_with_an_underscore_are_ignored() -> None:
+    environment = {**os.environ, "PYTHON_COLORS": "1"}
+    environment = {name: value for name, value in environment.items() if not re.match("PYTHON[A-Z]|FORCE_COLOR", name)}
+    assert b"\x1b" not in subprocess.check_output([sys.executable, ROOT / "master.py", "--help"], env=environment)
 
 
 def test_package_variables_are_ignored() -> None:
@@ -131,11 +138,8 @@ def test_old_python_restarts_or_reports(checkout: Path) -> None:
 
 
 def test_version_check_parses_in_old_python() -> None:
-    for program in (ROOT / "master.py", ROOT / "daadkvs.py", *(ROOT / "scripts" / name for name in SCRIPTS)):
-        ast.parse(program.read_text(), program, feature_version=(3, 8))
-    text = (ROOT / "base" / "environment.py").read_text()
-    ast.parse(text, feature_version=(3, 7))
-    assert "from __future__ import annotations" not in text  # Python 3.6 does not know it
+    for name in ("master.py", "daadkvs.py", "base/environment.py", *(f"scripts/{name}" for name in SCRIPTS)):
+        ast.parse((ROOT / name).read_text(), name, feature_version=(3, 8))
 
 
 @needs_venv
@@ -177,7 +181,7 @@ def run_with_version(package: str, version: object, program: str, *options: str)
 @pytest.mark.parametrize(
     ("package", "version", "command", "problem"),
     [
-        ("rpyc", (5, 1, 0), "master.py", "rpyc 5.2 or later, not 5.1.0"),
+        ("rpyc", "5.3.1", "master.py", "rpyc 6.0 or later, not 5.3.1"),
         ("msgpack", (0, 6, 2), "master.py", "msgpack 1.0 or later, not 0.6.2"),
         ("msgpack", (0, 6, 2), "scripts/report.py nowhere", "msgpack 1.0 or later, not 0.6.2"),
         ("msgpack", (0, 6, 2), "scripts/simulate.py --seed 0", "msgpack 1.0 or later, not 0.6.2"),
@@ -190,7 +194,7 @@ def test_old_package_is_named(package: str, version: tuple[int, ...], command: s
     assert message.startswith(f"error: Daadkvs needs {problem} (in /") and "run `make`" in message
 
 
-@pytest.mark.parametrize(("package", "version"), [("rpyc", "5.2.1"), ("rpyc", "10.0rc1"), ("msgpack", (1, 0, 0))])
+@pytest.mark.parametrize(("package", "version"), [("rpyc", "6.0.0"), ("rpyc", "10.0rc1"), ("msgpack", (1, 0, 0))])
 def test_usable_package_is_accepted(package: str, version: object) -> None:
     done = run_with_version(package, version, "master.py")
     assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
