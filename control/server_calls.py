@@ -5,10 +5,12 @@ supervisor.py).
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from base.rpc.stubs import SERVER, Call
 from control.membership import Membership
 from control.supervisor import Supervisor
+from node.protocol.shaping import NO_SHAPE, Shape
 
 
 class ServerCalls:
@@ -35,6 +37,21 @@ class ServerCalls:
     def shape_connection(self, one: int, other: int) -> None:
         """Tell two servers that their link has a new shape."""
         self._supervisor.ask_servers(self._shape_calls(one, other))
+
+    @contextmanager
+    def unshaped(self, server_id: int, neighbour: int) -> Iterator[None]:
+        """Suspend the delay and loss of a server's calls to a neighbour."""
+
+        def send(shape: Shape) -> None:
+            call = Call(SERVER.exposed_shape_connection, ((neighbour, *shape),))
+            self._supervisor.notify_servers({server_id: call})
+
+        shapes = self._members.shapes
+        send(NO_SHAPE)
+        try:
+            yield
+        finally:
+            send(shapes.of_server(server_id).get(neighbour, shapes.default) if shapes else NO_SHAPE)
 
     def print_store(self, server_id: int, with_timestamps: bool) -> Iterator[bytes]:
         """Yield the chunks of a server's store. Raises CommandError if the server fails."""

@@ -74,11 +74,11 @@ COMMANDS: dict[str, Syntax] = {
 }
 """The commands of a script. This table drives parsing, usage errors, completion and the JSON form."""
 
-InspectionName = Literal["status", "versions", "snapshot", "pauseGossip", "resumeGossip"]
+InspectionName = Literal["status", "versions", "snapshot", "pauseGossip", "resumeGossip", "replayGossip", "repeatPull"]
 
 
 class Inspection(NamedTuple):
-    """An extra command of `--json`, which observes the cluster or pauses its gossip. No history records it."""
+    """An extra command of `--json`, which observes the cluster or controls its gossip. No history records it."""
 
     name: InspectionName
     ids: tuple[int, ...] = ()
@@ -113,6 +113,8 @@ _PROGRAM_COMMANDS: dict[str, Syntax] = {
     "snapshot": Syntax(1, ("number",)),
     "pauseGossip": Syntax(0, ()),
     "resumeGossip": Syntax(0, ()),
+    "replayGossip": Syntax(0, ()),
+    "repeatPull": COMMANDS["gossip"],
 }
 """The commands that `--json` accepts."""
 

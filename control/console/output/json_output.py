@@ -28,7 +28,7 @@ from control.console.output.status import count_missing
 from control.console.output.streams import OutputClosedError, write_all
 from control.console.output.text_output import TrackedOutput
 from control.console.output.versions import versions_to_json
-from control.language.grammar import UncertainPutError, data_field_names
+from control.language.grammar import Inspection, UncertainPutError, data_field_names
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
 from control.why.tracker import SessionTracker
@@ -105,15 +105,17 @@ class JsonOutput(TrackedOutput):
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)
 
-    def switch_gossip(self, cluster: Cluster, paused: bool) -> None:
+    def control_gossip(self, cluster: Cluster, request: Inspection) -> None:
         self._snapshots.note_failure()  # gossip may have changed any store since the last snapshot
         try:
-            if paused:
-                cluster.pause_gossip()
-            else:
+            if request.name == "resumeGossip":
                 cluster.resume_gossip()
+            elif request.name == "repeatPull":
+                cluster.repeat_pull(*request.ids)
+            else:
+                cluster.pause_gossip("paused" if request.name == "pauseGossip" else "replayed")
         finally:  # as for a snapshot
-            self._add_timed({"type": "gossip", "paused": paused})
+            self._add_timed({"type": "gossip", "paused": cluster.gossip != "running"})
 
     def skip(self, step: ScriptStep) -> None:
         self._add_timed(self._reply_fields(step, "skipped"))

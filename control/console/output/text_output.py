@@ -14,7 +14,7 @@ from base.system.text import is_blank_or_comment, stripped
 from control.cluster import Cluster
 from control.console.output import terminal
 from control.console.output.streams import say, write_all
-from control.language.grammar import UncertainPutError, leading_command
+from control.language.grammar import Inspection, UncertainPutError, leading_command
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
 
@@ -113,8 +113,8 @@ class TextOutput:
     def snapshot(self, cluster: Cluster, since: int) -> None:
         """Answer the `snapshot` command."""
 
-    def switch_gossip(self, cluster: Cluster, paused: bool) -> None:
-        """Answer `pauseGossip` or `resumeGossip`."""
+    def control_gossip(self, cluster: Cluster, request: Inspection) -> None:
+        """Answer `pauseGossip`, `resumeGossip`, `replayGossip` or `repeatPull`."""
 
     def skip(self, step: ScriptStep) -> None:
         """Answer a blank line or a comment."""

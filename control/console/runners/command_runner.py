@@ -126,8 +126,8 @@ class CommandRunner:
                     self.output.versions(step, self.cluster, inspection.ids[0], inspection.key)
                 case "snapshot":
                     self.output.snapshot(self.cluster, *inspection.ids)
-                case "pauseGossip" | "resumeGossip":
-                    self.output.switch_gossip(self.cluster, paused=inspection.name == "pauseGossip")
+                case "pauseGossip" | "resumeGossip" | "replayGossip" | "repeatPull":
+                    self.output.control_gossip(self.cluster, inspection)
                 case _:
                     assert_never(inspection.name)
         except grammar.CommandError as error:
