@@ -109,6 +109,11 @@ class SessionTracker:
         """Record a put that may or may not have been stored."""
         self._record_put(command, timestamp, where, ())
 
+    def shown(self, server: int, key: bytes, timestamp: int) -> None:
+        """Record a winner that a snapshot has shown. No command reveals where background gossip has taken a write."""
+        if write := self._record.write(timestamp):
+            self._record.held(key, server, write)
+
     def died(self, node_id: int) -> None:
         """Record that a server or client died. A client's session dies with it."""
         self._sessions.pop(node_id, None)

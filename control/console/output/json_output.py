@@ -21,7 +21,7 @@ from base.formats.messages import (
     Stored,
     Value,
 )
-from base.system.text import to_text
+from base.system.text import from_text, to_text
 from control.cluster import Cluster
 from control.console.output.snapshots import SnapshotTracker
 from control.console.output.status import count_missing
@@ -102,6 +102,9 @@ class JsonOutput(TrackedOutput):
             if why := self._explain_answer():
                 fields["why"] = why
             fields |= self._snapshots.take(cluster, since)
+            for store in fields.get("stores", ()) if cluster.inspector.gossiped_until() else ():
+                for key, _, timestamp, _ in store["entries"]:
+                    self.tracker.shown(store["id"], from_text(key), timestamp)
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)
 
