@@ -27,6 +27,14 @@ LONG_POLL_SECONDS = 25.0
 
 UNTITLED = "Play session"
 
+PLAIN_REQUESTS = {
+    "/undo": LiveScript.undo,
+    "/redo": LiveScript.redo,
+    "/go-on": LiveScript.advance,
+    "/saved": LiveScript.mark_saved,
+    "/acknowledge": LiveScript.acknowledge,
+}
+
 
 class InputError(Exception):
     """The user asked for something that cannot be done. The page shows the message."""
@@ -83,20 +91,12 @@ class PlayApi:
                 self._insert(request)
             case "/write":
                 self.script.edit(_script_lines(_encode(request["text"])), _line_count(request.get("place")))
-            case "/undo":
-                self.script.undo()
-            case "/redo":
-                self.script.redo()
             case "/restore-lesson":
                 self.script.restore_lesson(max(0, int(request["place"])))
-            case "/go-on":
-                self.script.advance()
             case "/go-back":
                 self.script.go_back(max(0, int(request["lines"])))
             case "/gossip":
                 self.script.set_gossip(bool(request["on"]))
-            case "/saved":
-                self.script.mark_saved()
             case "/lesson":
                 self.script.open(lessons.catalogue()[request["name"]].lines)
             case "/exercise":
@@ -105,6 +105,8 @@ class PlayApi:
                 self._open_solution()
             case "/new":
                 self.open(NEW_SCRIPT)
+            case _ if path in PLAIN_REQUESTS:
+                PLAIN_REQUESTS[path](self.script)
             case _:
                 return None
         return {}

@@ -107,6 +107,17 @@ class LineResult(TypedDict, total=False):
     """The version that a put wrote or a get read."""
 
 
+class LineMemory(TypedDict, total=False):
+    """What a line keeps when the script is replayed in a new cluster."""
+
+    pulls: list[tuple[int, int]]
+    """If a command ran with gossip on, the source and the target of each background pull before the next command."""
+    output: LineResult
+    """The answer, store or error of its latest run."""
+    earlier: LineResult
+    """The output that a replay has changed, until the user has acknowledged that."""
+
+
 class Entry(LineResult):
     """A line of the script, and its result once it is DONE."""
 
@@ -119,6 +130,7 @@ class Entry(LineResult):
     state: int
     changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
+    memory: LineMemory
     revision: int
     """The revision in which the entry last changed."""
     by_gossip: NotRequired[bool]
@@ -153,6 +165,10 @@ class ScriptUpdate(TypedDict):
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
     gossip: bool
     interval: float
+    header: str
+    """The comment that says how to run a saved script."""
+    overtaken: bool
+    """Whether a command has overtaken a pull in this cluster, so that a replay may change an answer."""
     count: int
     """The number of entries."""
     entries: dict[int, Entry]

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from functools import reduce
 from itertools import groupby
 from operator import itemgetter
+from pathlib import Path
 from typing import Any, cast
 
 from control.language import grammar
@@ -29,12 +30,31 @@ Json = dict[str, Any]
 """An object of the master's JSON mode."""
 
 
+class PlayRun(Run):
+    """A run with the parts of the master's JSON mode that only play uses."""
+
+    @property
+    def trace(self) -> Path:
+        """The folder of the traces."""
+        return Path(self._recording(self._trace))
+
+    def replay_gossip(self) -> Json:
+        """Pause gossip for `repeat_pull`, and return the JSON reply."""
+        return self._request(b"replayGossip", "gossip")
+
+    def repeat_pull(self, source: int, target: int) -> None:
+        """Repeat a pull of background gossip at once. It is not a line, and does nothing without a link."""
+        self._request(b"repeatPull %d %d" % (source, target), "gossip")
+
+
 class LiveCluster:
     """A run, and what has been reported about it. The methods raise DaadkvsError once the run has ended."""
 
-    def __init__(self, run: Run, gossip_interval: float = 0, is_paused: bool = False) -> None:
+    def __init__(self, run: PlayRun, gossip_interval: float = 0, is_paused: bool = False) -> None:
         """Follow a new run that has this gossip interval. If *is_paused*, gossip runs only in `let_gossip`."""
         self._run = run
+        self._is_paused = is_paused
+        self.is_replaying = False
         self._timers = GossipTimers(gossip_interval)
         if is_paused:
             run.pause_gossip()
@@ -68,10 +88,27 @@ class LiveCluster:
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
 
+    def set_replaying(self, is_replaying: bool) -> ClusterChange:
+        """Pause gossip for lines that have run before, or return it to its usual state. Return any restarted timers."""
+        was_replaying, self.is_replaying = self.is_replaying, is_replaying
+        if is_replaying and not was_replaying:
+            self._timers.pause(_milliseconds(self._run.replay_gossip()["time"]))
+        elif was_replaying and not is_replaying:
+            if not self._is_paused:
+                return self._resume()
+            self._run.pause_gossip()
+        return {}
+
+    def repeat(self, pulls: Iterable[tuple[int, int]]) -> ClusterChange:
+        """Repeat pulls of an earlier cluster while `is_replaying`, and return the change."""
+        for source, target in pulls:
+            self._run.repeat_pull(source, target)
+        return self.observe()
+
     def let_gossip(self) -> list[ClusterChange]:
         """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""
-        self._gossip_start = start = _milliseconds(self._run.resume_gossip()["time"])
-        resumed: ClusterChange = {"timers": self._timers.resume(start), "time": start}
+        resumed = self._resume()
+        self._gossip_start = resumed["time"]
         change: ClusterChange = {}
         deadline = time.monotonic() + MAX_GOSSIP_SECONDS
         while not self._has_converged() and time.monotonic() < deadline:
@@ -88,6 +125,10 @@ class LiveCluster:
             time.sleep(GOSSIP_POLL_SECONDS)
             changes.append(self.observe())
         return reduce(_merge_changes, changes)
+
+    def _resume(self) -> ClusterChange:
+        now = _milliseconds(self._run.resume_gossip()["time"])
+        return {"timers": self._timers.resume(now), "time": now}
 
     def _has_converged(self) -> bool:
         links = self._reported_status.get("servers", {})

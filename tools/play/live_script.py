@@ -7,6 +7,9 @@ gossip starts a new cluster, which replays the script from the start. Without go
 unchanged lines are replayed in one batch and keep their recorded changes. With gossip, or after an event such as an
 external kill, each line is observed again.
 
+Each line has a *memory*, which outlasts the cluster: its output, and the pulls that background gossip made after it
+(see pull_log.py). A replay pauses gossip and repeats those pulls, and notes any output that changes all the same.
+
 An *entry* is a line and its result, in the form that the page receives (see entries.py). From the changes in the
 entries, the page rebuilds the state of the cluster after any line.
 
@@ -19,19 +22,31 @@ for the worker.
 """
 
 import threading
+import time
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
 from typing import cast
 from uuid import uuid4
 
-from daadkvs import DaadkvsError, Run
+from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
-from tools.play import lessons
-from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, ClusterChange, Entry, LineResult, ScriptUpdate
-from tools.play.live_cluster import LiveCluster
+from tools.play import lessons, line_memory
+from tools.play.entries import (
+    DONE,
+    QUEUED,
+    RUNNING,
+    WAITING,
+    ClusterChange,
+    Entry,
+    LineMemory,
+    LineResult,
+    ScriptUpdate,
+)
+from tools.play.live_cluster import LiveCluster, PlayRun
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
+from tools.play.pull_log import PullLog
 from tools.play.undo_stack import ScriptSource, ScriptVersion, UndoStack
 from tools.play.write_relations import WriteRelations
 
@@ -49,10 +64,12 @@ class LiveScript:
 
         *master* is the command with which the user can replay a script.
         """
-        self._master = master
+        self._header = f"{HEADER}. To replay it: {master} --gossip-interval 0 FILE"
         self._gossips = gossip_interval > 0
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._has_gossip_steps = False
+        self._has_pulls = False
+        """Whether the cluster repeats pulls although gossip is off."""
         self._changed = threading.Condition()
         self._entries: list[Entry] = []
         self._source = ScriptSource("", "", OriginalLesson([]))
@@ -70,8 +87,9 @@ class LiveScript:
         self._inserted: int | None = None
         self._branch: int | None = None
         self._failure = ""
+        self._is_overtaken = False
         self._watchers = 0
-        self._run: Run | None = None
+        self._run: PlayRun | None = None
         self._is_closed = False
         self._worker = threading.Thread(target=self._work, daemon=True)
         self._worker.start()
@@ -119,6 +137,8 @@ class LiveScript:
                 "deviations": self._source.lesson.deviations(self._entries, self._gossips),
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
+                "header": self._header,
+                "overtaken": self._is_overtaken,
                 "count": len(self._entries),
                 "entries": {index: {**entry} for index, entry in enumerate(self._entries) if entry["revision"] > seen},
             }
@@ -145,17 +165,21 @@ class LiveScript:
     def open(self, lines: Sequence[str], file_name: str = "") -> None:
         """Load a script. A lesson stops after its setup.
 
-        A file or a lesson keeps its line numbers. Any other script gets a header that says how to run it.
+        A file or a lesson keeps its line numbers. Any other script gets a header that says how to run it. A file with
+        that header already has its `gossip` lines, so background gossip waits until they have run.
         """
         with self._changed:
-            if lessons.comment_in(lines[0]).startswith(HEADER):
-                lines = [self._header(), *lines[1:]]
-            elif not file_name and not lessons.is_lesson(lines):
-                lines = [self._header(), *lines]
+            is_saved = lessons.comment_in(lines[0]).startswith(HEADER)
+            if is_saved or not (file_name or lessons.is_lesson(lines)):
+                lines = [self._header, *lines[is_saved:]]
             self._begin_change()
             self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines))
             self._is_unsaved = False
+            if self._entries:
+                self._start_afresh()
             self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
+            for entry in self._entries if is_saved and self._gossips else ():
+                entry["memory"]["pulls"] = []
 
     def edit(self, lines: Sequence[str], place: int | None = None) -> None:
         """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended."""
@@ -207,7 +231,8 @@ class LiveScript:
             self._begin_change(stops_gossip)
             origins: list[int | None] = [*range(len(lesson.lines))]
             gossips = False if stops_gossip else None
-            self._show(ScriptVersion(self._edition, self._source, [*lesson.lines], origins, stop, False, gossips))
+            lines, memories = [*lesson.lines], line_memory.after_edit(self._entries, lesson.lines)
+            self._show(ScriptVersion(self._edition, self._source, lines, origins, memories, stop, False, gossips))
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -233,7 +258,7 @@ class LiveScript:
                 self._splice(place, len(self._entries), _reset(self._entries[place:]), place)
 
     def set_gossip(self, gossips: bool) -> None:
-        """Switch gossip on or off by replaying the script in a new cluster."""
+        """Switch gossip on or off from now on, by replaying the script in a new cluster."""
         with self._changed:
             if gossips != self._gossips:
                 self._show(self._version()._replace(gossips=gossips))
@@ -244,21 +269,19 @@ class LiveScript:
             self._is_unsaved = False
             self._publish()
 
-    # The caller of the following methods holds the lock.
+    def acknowledge(self) -> None:
+        """Record that the user has seen which outputs a replay has changed."""
+        with self._changed:
+            for entry in self._entries:
+                if entry["state"] == DONE and entry["memory"].pop("earlier", None) is not None:
+                    self._update(entry, DONE, {})
 
-    def _header(self) -> str:
-        if self._gossips:
-            return f"{HEADER}, with gossip, so another run may print something else."
-        return f"{HEADER}. To replay it: {self._master} --gossip-interval 0 FILE"
+    # The caller of the following methods holds the lock.
 
     def _version(self) -> ScriptVersion:
         origins = [entry["origin"] for entry in self._entries]
-        return ScriptVersion(self._edition, self._source, self.lines(), origins, self._released, self._is_unsaved)
-
-    def _entries_of(self, version: ScriptVersion) -> list[Entry]:
-        """Return new entries for a version, with a header that says whether gossip is on now."""
-        lines = [self._header() if lessons.comment_in(line).startswith(HEADER) else line for line in version.lines]
-        return [*map(_new_entry, lines, version.origins)]
+        lines, memories = self.lines(), [entry["memory"] for entry in self._entries]
+        return ScriptVersion(self._edition, self._source, lines, origins, memories, self._released, self._is_unsaved)
 
     def _begin_change(self, stops_gossip: bool = False) -> None:
         """Keep the current version for `undo`. Every change of the lines starts with this."""
@@ -280,10 +303,9 @@ class LiveScript:
         self._source, self._is_unsaved = version.source, version.is_unsaved
         switches_gossip = version.gossips not in (None, self._gossips)
         self._gossips ^= switches_gossip
-        if switches_gossip or _has_events(self._entries):
-            self._restart(0)
-            self._entries = []
-        self._replace_entries(self._entries_of(version), version.released)
+        if switches_gossip or self._gossips or _has_events(self._entries):
+            self._start_afresh()
+        self._replace_entries([*map(_new_entry, version.lines, version.origins, version.memories)], version.released)
         self._replayed = self._released
 
     def _run_next(self, lines: Sequence[str]) -> None:
@@ -292,23 +314,27 @@ class LiveScript:
 
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
         self._is_rewritten = True
-        self._replace_entries([*map(_new_entry, lines, self._source.lesson.origins(lines))], released)
+        memories = line_memory.after_edit(self._entries, lines)
+        self._replace_entries([*map(_new_entry, lines, self._source.lesson.origins(lines), memories)], released)
 
     def _replace_entries(self, new: Sequence[Entry], released: int) -> None:
         """Replace all entries, but keep the results of those at the start that are unchanged."""
-        old = _reset(self._entries)
-        shared = 0
-        while shared < min(released, len(old)) and new[shared] == old[shared]:
+        if not self._gossips and lessons.assumes_no_gossip([entry["text"] for entry in new]):
+            for entry in new:
+                entry["memory"].pop("pulls", None)
+        old, shared = self._entries, 0
+        while shared < min(released, len(old)) and _runs_alike(new[shared], old[shared]):
             shared += 1
         self._splice(shared, len(old), new[shared:], released)
 
     def _splice(self, start: int, end: int, entries: Sequence[Entry], released: int) -> None:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
-        had_gossip_steps = self._has_gossip_steps
+        had_gossip = self._has_gossip_steps, self._has_pulls
         script = (*self._entries[:start], *entries, *self._entries[end:])
         self._has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
+        self._has_pulls = not self._gossips and any(entry["memory"].get("pulls") for entry in script)
         is_outdated = any(entry["state"] >= RUNNING for entry in self._entries[start:end])
-        if self._failure or is_outdated or self._has_gossip_steps != had_gossip_steps:
+        if self._failure or is_outdated or (self._has_gossip_steps, self._has_pulls) != had_gossip:
             self._restart(start)
         self._entries[start:end] = entries
         self._released = released
@@ -321,11 +347,15 @@ class LiveScript:
                 if self._is_by_gossip(index):
                     entry["by_gossip"] = True
 
+    def _start_afresh(self) -> None:
+        self._restart(0)
+        self._entries = []
+
     def _restart(self, replayed: int) -> None:
         self._generation += 1
-        self._replayed, self._failure = replayed, ""
+        self._replayed, self._failure, self._is_overtaken = replayed, "", False
         shared = self._entries[:replayed]
-        if self._gossips or _has_events(shared):
+        if self._gossips or self._has_pulls or _has_events(shared):
             self._entries[:replayed] = _reset(shared)
         if self._run:  # it may be busy with a slow command
             threading.Thread(target=self._run.close, daemon=True).start()
@@ -345,6 +375,12 @@ class LiveScript:
     def _has_work(self, generation: int, done: int) -> bool:
         return self._is_replaced(generation) or done < self._released
 
+    def _is_replayed(self, index: int) -> bool:
+        """Return whether a released line runs with remembered pulls. An edit's new lines wait for the old ones."""
+        if self._gossips:
+            return any(entry["memory"] for entry in self._entries[index : self._released])
+        return self._has_pulls and "pulls" in self._entries[index]["memory"]
+
     def _is_by_gossip(self, index: int) -> bool:
         if self._gossips or not self._has_gossip_steps or self._entries[index]["origin"] is None:
             return False
@@ -355,13 +391,15 @@ class LiveScript:
     def _work(self) -> None:
         """Execute the script in one cluster after another."""
         while not self._is_closed:
-            generation, failure = self._generation, ""
+            with self._changed:
+                generation, failure, remembers = self._generation, "", self._gossips or self._has_pulls
+                is_paused = (self._has_gossip_steps or self._has_pulls) and not self._gossips
+            interval = self._gossip_interval if remembers or is_paused else 0
             try:
-                is_paused = self._has_gossip_steps and not self._gossips
-                interval = self._gossip_interval if self._gossips or is_paused else 0
-                self._run = run = Run(gossip_interval=interval)
+                self._run = run = PlayRun(gossip_interval=interval)
                 try:
-                    self._execute(LiveCluster(run, interval, is_paused), generation)
+                    log = PullLog(run.trace) if remembers else None
+                    self._execute(LiveCluster(run, interval, is_paused), log, generation)
                 finally:
                     threading.Thread(target=run.close).start()  # the next cluster need not wait
             except DaadkvsError as error:
@@ -373,34 +411,58 @@ class LiveScript:
                     self._publish()
                 self._changed.wait_for(partial(self._is_replaced, generation))
 
-    def _execute(self, cluster: LiveCluster, generation: int) -> None:
+    def _execute(self, cluster: LiveCluster, log: PullLog | None, generation: int) -> None:
         """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
         relations = WriteRelations()
         done = self._replay(cluster, relations, generation)
         while True:
             with self._changed:
-                self._changed.wait_for(partial(self._has_work, generation, done), POLL_SECONDS)
+                self._changed.wait_for(
+                    partial(self._has_work, generation, done), 0 if cluster.is_replaying else POLL_SECONDS
+                )
                 if self._is_replaced(generation):
                     return
                 entry = self._entries[done] if done < self._released else None
+                is_replayed = entry is not None and self._is_replayed(done)
                 if entry:
                     self._update(entry, RUNNING, {})
+            if resumed := cluster.set_replaying(is_replayed):
+                self._record(generation, done - 1, {}, resumed)
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
             if done and should_observe and (change := cluster.observe_round()):
-                self._record(generation, done - 1, {}, relations.annotate(change))
+                self._record(generation, done - 1, {}, relations.annotate(change), log=log)
             if entry:
                 changes = cluster.let_gossip() if "by_gossip" in entry else []
+                start = time.monotonic_ns()
                 (result,) = cluster.execute(done + 1, [entry["text"]])
-                self._record(generation, done, result, *map(relations.annotate, [*changes, cluster.observe()]))
+                if log and result["type"] != "skipped":
+                    log.add_command(done, result, start)
+                changes.append(cluster.observe())
+                if pulls := entry["memory"].get("pulls"):
+                    changes.append(cluster.repeat(pulls))
+                self._record(generation, done, result, *map(relations.annotate, changes), log=log)
                 done += 1
 
-    def _record(self, generation: int, index: int, result: LineResult, *changes: ClusterChange) -> None:
+    def _record(
+        self, generation: int, index: int, result: LineResult, *changes: ClusterChange, log: PullLog | None = None
+    ) -> None:
+        """Add to an entry, and remember the pulls so far. One that has just arrived may belong to an earlier line."""
+        found = log.pulls() if log else {}
         with self._changed:
-            if not self._is_replaced(generation):
-                entry = self._entries[index]
-                entry["changes"] = [*entry["changes"], *changes]
-                self._update(entry, DONE, result)
+            if self._is_replaced(generation):
+                return
+            entry = self._entries[index]
+            entry["changes"] = [*entry["changes"], *changes]
+            self._update(entry, DONE, result)
+            if result:
+                line_memory.note_output(entry["memory"], result)
+            self._is_overtaken = log is not None and log.is_overtaken
+            for line, pulls in found.items():
+                memory = self._entries[line]["memory"]
+                if memory.get("pulls") != pulls and (self._gossips or "pulls" in memory):
+                    memory["pulls"] = pulls
+                    self._update(self._entries[line], DONE, {})
 
     def _replay(self, cluster: LiveCluster, relations: WriteRelations, generation: int) -> int:
         """Execute the lines whose changes are known from the previous cluster, and return their number."""
@@ -424,10 +486,23 @@ def _has_events(entries: Sequence[Entry]) -> bool:
     return any("events" in change for entry in entries for change in entry["changes"])
 
 
-def _new_entry(line: str, origin: int | None = None) -> Entry:
-    return {"text": line, "plain": lessons.plain(line), "origin": origin, "state": QUEUED, "changes": [], "revision": 0}
+def _new_entry(line: str, origin: int | None = None, memory: LineMemory | None = None) -> Entry:
+    return {
+        "text": line,
+        "plain": lessons.plain(line),
+        "origin": origin,
+        "state": QUEUED,
+        "changes": [],
+        "memory": memory.copy() if memory else {},
+        "revision": 0,
+    }
+
+
+def _runs_alike(one: Entry, other: Entry) -> bool:
+    is_same_line = (one["text"], one["origin"]) == (other["text"], other["origin"])
+    return is_same_line and one["memory"].get("pulls", []) == other["memory"].get("pulls", [])
 
 
 def _reset(entries: Sequence[Entry]) -> list[Entry]:
     """Return new entries for the same lines, without their results."""
-    return [_new_entry(entry["text"], entry["origin"]) for entry in entries]
+    return [_new_entry(entry["text"], entry["origin"], entry["memory"]) for entry in entries]

@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import MutableSequence
 from typing import NamedTuple
 
+from tools.play.entries import LineMemory
 from tools.play.original_lesson import OriginalLesson
 
 MAX_UNDO = 200
@@ -24,6 +25,8 @@ class ScriptVersion(NamedTuple):
     source: ScriptSource
     lines: list[str]
     origins: list[int | None]
+    memories: list[LineMemory]
+    """Shared with the entries, since lines that are still queued get theirs later."""
     released: int
     """How many of the lines run. The others wait."""
     is_unsaved: bool

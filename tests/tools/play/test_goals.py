@@ -16,10 +16,9 @@ from typing import Any
 
 import pytest
 
-from daadkvs import Run
 from tools.play.goals import GOALS, find_missing_part
 from tools.play.lessons import Exercise, catalogue, is_command, plain
-from tools.play.live_cluster import LiveCluster
+from tools.play.live_cluster import LiveCluster, PlayRun
 
 pytestmark = pytest.mark.long
 
@@ -38,7 +37,7 @@ def play(exercise: Exercise, lines: list[str]) -> Iterator[tuple[str, list[str]]
     interval = 0.001 if any("(gossip)" in line for line in lines) else 0
     entries: list[dict[str, Any]] = []
     verdicts: list[str] = []
-    with Run(gossip_interval=interval) as run:
+    with PlayRun(gossip_interval=interval) as run:
         cluster = LiveCluster(run, interval, is_paused=bool(interval))
         for line in [*filter(is_command, exercise.setup()), *lines]:
             if line.startswith("> "):

@@ -110,8 +110,7 @@ def test_gossip_is_no_change_of_the_script(play: PlayProcess) -> None:
     play.do("# note")
     play.post("gossip", on=True)
     play.post("undo")
-    header, *lines = play.lines()
-    assert "with gossip" in header and "# note" not in lines
+    assert play.post("news", seen=0)["gossip"] and "# note" not in play.lines()
 
 
 @pytest.mark.long

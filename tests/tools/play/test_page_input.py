@@ -88,6 +88,18 @@ def test_why_is_answered_outside_the_script(page: Any, play: PlayProcess) -> Non
     assert play.until_done() == entries
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_why_waits_for_the_latest_get(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k a", "get 10 k", "shapeConnection 11 3 60s")))
+    paste(page, "#command", "get 11 j\nwhy\n")
+    expect(page, "#query", "Line 12: get 11 j has not finished.")
+    page.click("#undo")
+    expect(page, "#query", "Line 10: get 10 k returned a.")
+    paste(page, "#command", "get 10 j\r\n WHY\r\n")
+    expect(page, "#query", "Line 12: get 10 j returned ERR_KEY.")
+    assert play.lines()[-1] == "get 10 j"
+
+
 def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     def choose(encoding: str) -> None:
         (tmp_path / "file.txt").write_text("put 1 drink café\n", encoding)

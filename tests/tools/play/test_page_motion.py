@@ -163,10 +163,10 @@ def test_gossip_switch(page: Any) -> None:
     page.click("#gossip")
     expect(page, "#sentence", "Every server has “red”")
     assert texts(page, ".exchange h2 small") == ["gossip"] * 4
-    expect(page, "#lines .header", "with gossip")
     page.click("#gossip[aria-checked=true]")
+    enter(page, "get 11 k", "put 10 k blue")
+    expect(page, "#lines .answer", "k:red")
     expect(page, "#sentence", "on 1 of 5 servers")
-    expect(page, "#lines .header", "--gossip-interval 0")
 
 
 TIMERS = "[...document.querySelectorAll('.server')].map((node) => Number(node.style.getPropertyValue('--timer')))"

@@ -1,9 +1,10 @@
 """A reload shows what the page showed before."""
 
+from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, enter, expect, open_lesson, press, shown
+from support.play_page import centre, choose_file, enter, expect, open_lesson, press, shown
 from support.playing import PlayProcess
 
 pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
@@ -46,6 +47,22 @@ def test_choices_and_typed_text(page: Any, play: PlayProcess) -> None:
     for control in ("#lines :text('j two')", "#step", "#pause"):
         page.click(control)
         assert_reload_changes_nothing(page)
+
+
+def test_opened_script_keeps_playing(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    """It also plays when it is opened a second time."""
+    lines = ["joinServer 0", "joinClient 10 0", *(f"put 10 k {number}" for number in range(15))]
+    (tmp_path / "script").write_text("\n".join(lines))
+    page.select_option("#speed", "0.25")
+    for _ in range(2):
+        page.click("#open")
+        choose_file(page, tmp_path / "script")
+        expect(page, "#notice", "Playing at line")
+        play.until_done()
+        page.reload()
+        expect(page, "#notice", "Playing at line")
+        page.click("#notice button:text('Back to now')")
+        shown(page, len(lines))
 
 
 def test_view_is_saved_when_the_tab_is_hidden(page: Any) -> None:

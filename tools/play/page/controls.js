@@ -13,6 +13,14 @@ export function download(text) {
   setTimeout(() => URL.revokeObjectURL(href), 1000);
 }
 
+function parseQuery(line) {
+  const [name, ...words] = line.trim().split(/\s+/);
+  return [name.toLowerCase(), words];
+}
+
+/** Returns whether the page answers a line itself. In a paste, it does so after the commands. */
+const isForPage = (line) => ["help", ...QUERIES.keys()].includes(parseQuery(line)[0]);
+
 /** Attaches the handlers. `actions` has the functions ask, run, save, undo, redo, toggleGossip and toggleClocks. */
 export function bindControls(playback, dialogs, actions) {
   const { run } = actions;
@@ -46,24 +54,26 @@ export function bindControls(playback, dialogs, actions) {
     viewState.drafts.command = field.value;
     playback.hold();
   };
-  const submit = async (execute) => {
+  const submit = async (text) => {
     const typed = field.value;
     fill(""); // at once, because the user may already be typing the next command
-    if (!(await execute()) && !field.value) fill(typed);
+    if (!(await execute(text)) && !field.value) fill(typed);
   };
-  const executeLine = (line) => {
-    const [first, ...words] = line.split(/\s+/);
-    const name = first.toLowerCase();
-    if (name === "help") dialogs.showHelp(words[0]);
-    else if (line) return QUERIES.has(name) ? actions.ask(name, words) : run([line]);
+  const execute = async (text) => {
+    const lines = text.split(/\r\n?|\n/);
+    const commands = lines.filter((line) => !isForPage(line));
+    if (commands.some(Boolean) && !(await run([commands.join("\n")]))) return false;
+    for (const [name, words] of lines.filter(isForPage).map(parseQuery)) {
+      if (name === "help") dialogs.showHelp(words[0]);
+      else if (!(await actions.ask(name, words))) return commands.length > 0; // they must not be run again
+    }
     return true;
   };
   byId("type").onsubmit = (event) => {
     event.preventDefault();
-    const line = field.value.trim();
-    submit(() => executeLine(line));
+    submit(field.value.trim());
   };
-  interceptLines(field, (text) => submit(() => run([text])));
+  interceptLines(field, submit);
 }
 
 export function renderControls({ timeline, playback, status, format, showsClocks, showsNodeClocks, command }) {

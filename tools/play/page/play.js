@@ -2,6 +2,7 @@
 
 import { guardDoubleClicks } from "../../report/page/clicks.js";
 import { isFocusChosen } from "../../report/page/focus.js";
+import { abridged } from "../../report/page/omissions.js";
 import { Caption } from "./caption.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
@@ -19,7 +20,7 @@ import { bindPresenterKeys } from "./presenter-keys.js";
 import { QUERIES, Queries } from "./queries.js";
 import { RefusedError, subscribe, updateFetcher } from "./requests.js";
 import { bindResultBar, renderResult } from "./result-bar.js";
-import { isComment, ScriptList } from "./script.js";
+import { earlierOutputOf, isComment, outputOf, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
@@ -35,6 +36,7 @@ import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
 const FLASH_MS = 15_000;
+const MAX_CHANGES = 4; // in the notice about a replay
 
 let status = {}; // the latest `Update` from the server (see ../entries.py)
 let flash = null; // a temporary notice
@@ -142,14 +144,14 @@ function redo() {
 
 async function save() {
   await sender.settled();
-  download(timeline.text);
+  download(timeline.savedText(status.header));
   await send("saved");
-  showFlash({ text: "Saved as script.txt." });
+  const doubt = status.overtaken ? " A command overtook some gossip, so the file may print other answers." : "";
+  showFlash({ text: `Saved as script.txt.${doubt}` });
 }
 
-async function toggleGossip() {
-  const on = !status.gossip;
-  if (await send("gossip", { on })) showFlash(on ? null : { text: "The script was replayed without gossip." });
+function toggleGossip() {
+  return send("gossip", { on: !status.gossip });
 }
 
 function toggleClocks() {
@@ -157,7 +159,8 @@ function toggleClocks() {
   scheduleRender();
 }
 
-function ask(name, words) {
+async function ask(name, words) {
+  await sender.settled(); // `why` may refer to a get that has only just been sent
   return showFailure(queries.ask(name, words));
 }
 
@@ -241,7 +244,7 @@ function scheduleRender() {
 
 function render() {
   isRenderDue = false;
-  renderNotices([branchNotice(), currentNotice()]);
+  renderNotices([branchNotice(), changeNotice(), currentNotice()]);
   if (isReplayHidden()) return;
   const view = currentView();
   const hasStep = Boolean(view.step);
@@ -280,6 +283,17 @@ function renderNotices(notices) {
 function branchNotice() {
   if (!Number.isInteger(status.branch)) return null;
   return { text: `The lines after line ${status.branch} were removed.`, label: "Undo", action: undo };
+}
+
+/** Names the lines whose output a replay has changed. The script has both outputs of each in full. */
+function changeNotice() {
+  const played = playback.replayed === null ? timeline.entries.slice(0, playback.linesWithOutput) : [];
+  const changed = played.flatMap((entry, line) => (entry.memory.earlier ? { entry, line } : []));
+  const describe = (output) => shorten(output.map(({ text }) => text).join(", ") || "no error", 60);
+  const show = ({ entry, line }) =>
+    `line ${line + 1} from ${describe(earlierOutputOf(entry))} to ${describe(outputOf(entry))}`;
+  const text = `The replay has changed ${abridged(changed, MAX_CHANGES, { show }).join("; ")}.`;
+  return changed.length ? { text, label: "OK", action: () => send("acknowledge") } : null;
 }
 
 /** Returns the most important notice about the cluster and the animation, or null. */

@@ -108,14 +108,19 @@ export class Playback {
     return this.frame.line - (this.frame.isFinal ? 0 : 1);
   }
 
+  /** The number of lines whose output the script shows. Selecting an earlier line hides none. */
+  get linesWithOutput() {
+    return this.rewound === null ? this.finished + 1 : this.timeline.done;
+  }
+
   get isAtEnd() {
     return this.position >= this.timeline.frames.length - 1;
   }
 
-  /** What a reload needs to show the same. An animation that is playing is skipped. */
+  /** What a reload needs to show the same. An animation that only catches up with the present is skipped. */
   get bookmark() {
     const { speed, showsClocks, isPaused, position, rewound } = this;
-    const isHeld = (isPaused || rewound !== null) && this.replayed === null;
+    const isHeld = (isPaused || rewound !== null || this.earlierLine !== null) && this.replayed === null;
     const place = {
       position,
       rewound,
@@ -133,6 +138,7 @@ export class Playback {
     Object.assign(this, { position: place.position, rewound: place.rewound });
     this.#lastRepeated = place.lastRepeated;
     this.#countdown = {};
+    this.#play();
   }
 
   /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. A change
@@ -157,7 +163,7 @@ export class Playback {
     } else if (this.replayed !== null) this.replayed = replayed;
     this.#generation = generation;
     if (this.replayed !== null && done >= this.replayed) {
-      this.#jump(frames.findLastIndex(({ line, isGossip }) => line < this.replayed && !isGossip));
+      this.#jump(frames.findLastIndex((one) => one.line < this.replayed && (!one.isGossip || one.isRepeated)));
       this.replayed = null;
     }
     this.#isLoading ||= !lesson && this.replayed === null && count - this.frame.line > MAX_BACKLOG;

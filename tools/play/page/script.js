@@ -44,6 +44,16 @@ export function outputOf(entry) {
   return [...output, ...errors.map((text) => ({ text, kind: "error" }))];
 }
 
+/** Returns the output that a replay has changed. */
+export const earlierOutputOf = ({ key, memory }) => outputOf({ key, changes: [], ...memory.earlier });
+
+/** Returns the lines below a command: its output, and then any that a replay has changed. */
+function linesBelow(entry) {
+  if (!entry.memory.earlier) return outputOf(entry);
+  const earlier = earlierOutputOf(entry).map(({ text }) => text);
+  return [...outputOf(entry), { text: `before the replay: ${earlier.join(", ") || "no error"}`, kind: "faint" }];
+}
+
 /** Returns what consecutive lines must share to be shown as one row, if this line can be. */
 function foldingKind({ plain }) {
   if (isComment(plain)) return commentText(plain) && !isHeader(plain) && !isNote(plain) ? "#" : undefined;
@@ -82,7 +92,7 @@ export class ScriptList {
     Object.assign(this, { view, lastLine });
     const { timeline, playback, status, command } = view;
     const focused = document.activeElement?.dataset.index;
-    const finished = playback.rewound === null ? playback.finished : timeline.done - 1;
+    const finished = playback.linesWithOutput - 1;
     const ranges = [...this.ranges(timeline.entries.slice(0, lastLine + 1))];
     for (const [index, range] of ranges.entries()) {
       const entries = timeline.entries.slice(range.first, range.last + 1);
@@ -132,7 +142,8 @@ export class ScriptList {
   row({ first, last, canFold, isCurrent, isFinished, showsComments }, entries) {
     const [{ plain, why }] = entries;
     const output =
-      isFinished && entries.flatMap(outputOf).map((line) => element("p", { class: `output ${line.kind}` }, line.text));
+      isFinished &&
+      entries.flatMap(linesBelow).map((line) => element("p", { class: `output ${line.kind}` }, line.text));
     if (!plain || isComment(plain)) {
       const paragraph = (showsComments || isNote(plain)) && entries.map((entry) => commentText(entry.plain)).join(" ");
       return element("li", { class: isHeader(plain) ? "comment header" : "comment" }, paragraph, output);

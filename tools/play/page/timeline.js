@@ -7,7 +7,8 @@
 //   notes      what explanations.js says about it
 //   isFinal    whether the line's command has finished, so that its output may be shown
 //   isGossip   whether it happened on its own, during or after the command
-//   start      for gossip, the time at which its messages left
+//   isRepeated whether it is remembered gossip, which has no times
+//   start      for other gossip, the time at which its messages left
 //
 // A message or a note that `isClockOnly` is shown only with the clocks.
 
@@ -67,6 +68,14 @@ export class Timeline {
 
   get text() {
     return this.entries.map(({ text }) => `${text}\n`).join("");
+  }
+
+  /** Returns the text to save. Remembered pulls become `gossip` lines, which need the `header`. */
+  savedText(header) {
+    const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
+    const lines = this.entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);
+    if (lines[0] !== header && this.entries.some(({ memory }) => memory.pulls)) lines.unshift(header);
+    return `${lines.join("\n")}\n`;
   }
 
   /** Returns the index of a line's last frame. */
@@ -155,13 +164,14 @@ export class Timeline {
       frames.at(-1).state = frames.at(-1).state.withTimers(change);
     } else state = state.withTimers(change);
     const exchanges = messages.filter((message) => !isClients(message));
+    const isRepeated = isGossip && exchanges.length > 0 && !exchanges.some(({ time }) => time);
     const addRound = (round, isGossip) => {
       const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state, isGossip);
       if (frame.legs.length) frames.push({ ...frame, isGossip, isFinal: isGossip });
     };
     const others = exchanges.filter((message) => !isOwn(message));
     for (const round of commandRounds(exchanges.filter(isOwn))) addRound(round, false);
-    for (const round of gossipRounds(others, state)) addRound(round, true);
+    for (const round of (isRepeated ? commandRounds : gossipRounds)(others, state)) addRound(round, true);
     if (!frames.length) frames.push({ legs: [], notes: [], state });
     state = frames.at(-1).state.withClocks(clocks);
     for (const [server, store] of Object.entries(change.stores ?? {})) {
@@ -172,7 +182,7 @@ export class Timeline {
       state = state.withSiblings(server, Object.entries(store));
     }
     Object.assign(frames.at(-1), { state, isFinal: true });
-    this.frames.push(...frames.map((frame) => ({ line, isGossip, isFinal: false, ...frame })));
+    this.frames.push(...frames.map((frame) => ({ line, isGossip, isRepeated, isFinal: false, ...frame })));
   }
 
   /** Returns the frame in which servers send their version vectors and receive the writes that they are missing. */

@@ -1,6 +1,7 @@
 // The query `why` (see queries.js), which shows the master's explanation of a get.
 
 import { paragraph, shorten } from "./elements.js";
+import { WAITING } from "./timeline.js";
 
 function reasons({ error, why, changes }) {
   if (error) return [`The error was: ${error}.`];
@@ -10,10 +11,12 @@ function reasons({ error, why, changes }) {
 
 function answer(view, [number]) {
   const { timeline, playback } = view;
-  const isWanted = (line) => (number ? line + 1 === Number(number) : line <= playback.finished);
-  const line = timeline.entries.slice(0, timeline.done).findLastIndex(({ f }, line) => f === "get" && isWanted(line));
+  const isWanted = (line) => (number ? line + 1 === Number(number) : line <= (playback.earlierLine ?? line));
+  const isGet = ({ plain, state }) => plain.startsWith("get ") && state !== WAITING;
+  const line = timeline.entries.findLastIndex((entry, line) => isGet(entry) && isWanted(line));
   if (line < 0) return paragraph(`There is no get to explain ${number ? `in line ${shorten(number)}` : "yet"}.`);
   const { plain, answer } = timeline.entries[line];
+  if (line >= playback.linesWithOutput) return paragraph(`Line ${line + 1}: ${shorten(plain, 30)} has not finished.`);
   const result = answer === undefined ? "failed" : `returned ${shorten(answer, 30)}`;
   const sentences = [`Line ${line + 1}: ${shorten(plain, 30)} ${result}.`, ...reasons(timeline.entries[line])];
   return sentences.map((sentence) => paragraph(sentence));

@@ -1,0 +1,68 @@
+"""What the page does with remembered gossip, and says about a replay."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.play_page import choose_file, edit, enter, expect, shown, texts
+from support.playing import PlayProcess
+
+from scripts.dev.driver import run
+
+pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+
+SAVED_TEXT = """() => new Promise((resolve) => {
+    const create = URL.createObjectURL;
+    URL.createObjectURL = (blob) => (resolve(blob.text()), create(blob));
+    save.onclick();
+})"""
+"""Presses Save, and returns the file. Firefox doesn't report its downloads."""
+
+
+def test_saved_script_prints_what_the_page_showed(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    """The script has no header of its own, and a comment follows the put."""
+    lines = [
+        "joinServer 0",
+        "joinServer 1",
+        "joinClient 10 0",
+        "joinClient 11 1",
+        "get 11 k",
+        "put 10 k gold",
+        "# wait",
+    ]
+    play.post("gossip", on=True)
+    play.post("write", text="\n".join(lines))
+    expect(page, "#sentence", "Every server has “gold”")
+    enter(page, "killServer 0", "get 11 k", "# mistake")
+    shown(page, len(lines) + 3)
+    page.click("#undo")
+    shown(page, len(lines) + 2)
+    assert texts(page, "#lines .answer") == ["k:ERR_KEY", "k:gold"]
+    assert page.is_hidden("#notice") and "gossip" not in page.inner_text("#lines")
+
+    header, *saved = (text := page.evaluate(SAVED_TEXT)).splitlines()
+    assert "--gossip-interval 0" in header
+    assert saved == [*lines[:-1], "gossip 0 1", "# wait", "killServer 0", "get 11 k"]
+    assert run(text, "--gossip-interval", "0").stdout == b"k:ERR_KEY\nk:gold\n"
+
+    (tmp_path / "script.txt").write_text(text)
+    page.click("#open")
+    choose_file(page, tmp_path / "script.txt")
+    shown(page, 1 + len(saved))
+    assert texts(page, "#lines .answer") == ["k:ERR_KEY", "k:gold"]
+    assert page.evaluate(SAVED_TEXT) == text
+
+
+def test_notice_names_the_line_and_both_answers(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k red", "get 10 k", "printStore 0", "get 10 j")))
+    edit(page, "put 10 k red", "# removed")
+    for _ in range(2):
+        expect(page, "#notice", "changed line 10 from k:red to k:ERR_KEY; line 11 from k:red to (empty).")
+        assert texts(page, "#lines .output.faint") == [
+            "before the replay: k:red",
+            "(empty)",
+            "before the replay: k:red",
+        ]
+        page.reload()
+    page.click("#notice button:text('OK')")
+    page.locator("#notice").wait_for(state="hidden")
