@@ -70,8 +70,6 @@ class ClusterChange(TypedDict, total=False):
     """The clock of each version."""
     node_clocks: dict[int, Clock]
     """The own clock of each server and client."""
-    relations: dict[int, dict[int, str]]
-    """For a new version, whether others of its key are "before", "after" or "concurrent" (see write_relations.py)."""
     messages: list[Message]
     why: list[str]
     """The explanation of a get that returned a value or ERR_KEY. That of an ERR_DEP is in its result."""

@@ -48,7 +48,6 @@ from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
 from tools.play.pull_log import PullLog
 from tools.play.undo_stack import ScriptSource, ScriptVersion, UndoStack
-from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
 """How often an idle cluster is checked for deaths and gossip."""
@@ -413,8 +412,7 @@ class LiveScript:
 
     def _execute(self, cluster: LiveCluster, log: PullLog | None, generation: int) -> None:
         """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
-        relations = WriteRelations()
-        done = self._replay(cluster, relations, generation)
+        done = self._replay(cluster, generation)
         while True:
             with self._changed:
                 self._changed.wait_for(
@@ -431,7 +429,7 @@ class LiveScript:
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
             if done and should_observe and (change := cluster.observe_round()):
-                self._record(generation, done - 1, {}, relations.annotate(change), log=log)
+                self._record(generation, done - 1, {}, change, log=log)
             if entry:
                 changes = cluster.let_gossip() if "by_gossip" in entry else []
                 start = time.monotonic_ns()
@@ -441,7 +439,7 @@ class LiveScript:
                 changes.append(cluster.observe())
                 if pulls := entry["memory"].get("pulls"):
                     changes.append(cluster.repeat(pulls))
-                self._record(generation, done, result, *map(relations.annotate, changes), log=log)
+                self._record(generation, done, result, *changes, log=log)
                 done += 1
 
     def _record(
@@ -464,7 +462,7 @@ class LiveScript:
                     memory["pulls"] = pulls
                     self._update(self._entries[line], DONE, {})
 
-    def _replay(self, cluster: LiveCluster, relations: WriteRelations, generation: int) -> int:
+    def _replay(self, cluster: LiveCluster, generation: int) -> int:
         """Execute the lines whose changes are known from the previous cluster, and return their number."""
         known = self.executed()
         if not known or self._is_replaced(generation):
@@ -475,8 +473,6 @@ class LiveScript:
             for entry, result in zip(known, results, strict=True):
                 if not result.items() <= entry.items():
                     self._update(entry, DONE, result)
-                for known_change in entry["changes"]:
-                    relations.annotate(known_change)
         if "events" in change:
             self._record(generation, len(known) - 1, {}, {**change, "messages": []})  # those have been shown
         return len(known)

@@ -9,7 +9,6 @@ from support.playing import INITIAL_LINES, PlayProcess
 
 from scripts.dev.driver import processes, run
 from tools.play.undo_stack import MAX_UNDO
-from tools.play.write_relations import RECENT_WRITES
 
 
 def test_master_prints_the_same(play: PlayProcess) -> None:
@@ -45,15 +44,6 @@ def test_script_is_cut_during_a_replay(play: PlayProcess) -> None:
     play.post("gossip", on=True)
     play.post("go-back", lines=INITIAL_LINES)
     assert len(play.until_done()) == play.post("news", seen=0)["replayed"] == INITIAL_LINES
-
-
-@pytest.mark.long
-def test_relations_reach_old_writes_and_survive_a_replay(play: PlayProcess) -> None:
-    rival, first = INITIAL_LINES + 1, INITIAL_LINES + 2
-    kept = play.do("put 11 k rival", *(f"put 10 k {number}" for number in range(RECENT_WRITES + 2)), "stabilize")[:-1]
-    last = play.do("put 10 k last", after=len(kept))[-1]
-    recent = {str(version): "before" for version in range(first + 2, last["version"])}
-    assert last["changes"][0]["relations"] == {str(last["version"]): {str(rival): "concurrent", **recent}}
 
 
 @pytest.mark.long

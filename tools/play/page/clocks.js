@@ -1,4 +1,4 @@
-// Formats vector clocks. Whether one happened before another is decided in ../write_relations.py.
+// Merges and formats vector clocks.
 
 import { abridged } from "../../report/page/omissions.js";
 import { element } from "./elements.js";

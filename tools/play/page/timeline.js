@@ -30,7 +30,6 @@ export class Timeline {
   entries = [];
   frames = [];
   clocks = new Map(); // version → clock
-  relations = new Map(); // version → {another version: how that one relates to it}
   writes = new Map(); // key → its versions, oldest first
   expected = START.state; // the cluster's nodes and links once the lines in progress have run
 
@@ -96,12 +95,11 @@ export class Timeline {
     return { version, key, value, server, clock: this.clocks.get(version) ?? {}, ...colour };
   }
 
-  /** Returns "before" if an older write happened before a newer one, or "concurrent". The server says which (see
-   *  ../write_relations.py), unless the two are too far apart for it to have compared them. */
+  /** Returns "before" if an older write happened before a newer one, or "concurrent". */
   relation(older, newer) {
     const [one, other] = [this.clocks.get(older), this.clocks.get(newer)];
     if (older >= newer || !one || !other) return undefined;
-    return this.relations.get(newer)?.[older] ?? (isSameClock(merge(one, other), other) ? "before" : "concurrent");
+    return isSameClock(merge(one, other), other) ? "before" : "concurrent";
   }
 
   areConcurrent(one, other) {
@@ -145,7 +143,6 @@ export class Timeline {
 
   addChange(line, change, isGossip) {
     for (const [version, clock] of Object.entries(change.clocks ?? {})) this.clocks.set(Number(version), clock);
-    for (const [version, others] of Object.entries(change.relations ?? {})) this.relations.set(Number(version), others);
     const entry = this.entries[line];
     const before = this.state;
     const messages = (change.messages ?? []).map((one) => ({ ...one, from: String(one.from), to: String(one.to) }));
