@@ -193,7 +193,7 @@ def test_edits_and_the_switch_keep_the_pulls(play: PlayProcess) -> None:
     for on in (False, True, False):
         entries = act(play, "gossip", on=on)
         assert (answers(entries), changed(entries)) == (["ERR_KEY", "gold"], {})
-    assert len(pulls_of(play.do("put 11 j stays", "printStore 4"))) == 4
+    assert "gossip was off" in why(play.do("put 11 j stays", "joinClient 12 4", "get 12 j")[-1])
 
     entries = write(play, *setup, "# the put has changed", "put 10 k tin", kill, get)
     assert (answers(entries), changed(entries)) == (["tin"], {len(entries): {"answer": "gold"}})
