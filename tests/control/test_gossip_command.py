@@ -1,5 +1,6 @@
 """The command `gossip`, beside the servers' own gossip and under faults. tests/transcripts/ has its ordinary use."""
 
+import json
 import signal
 from pathlib import Path
 
@@ -32,6 +33,16 @@ def test_changes_no_state_of_gossip(options: tuple[str, ...], first: str, tmp_pa
     assert names.isdisjoint({"pause_gossip", "resume_gossip", "release_gossip"})
     learnt = [[event.name for event in tracing.read(tmp_path / f"server-{n}.trace")].count("learnt") for n in range(3)]
     assert learnt == [0, 1, 0]
+
+
+@pytest.mark.parametrize(("interval", "errors"), [("3600", 1), ("0", 3)])
+def test_repeated_pull_is_not_a_line_and_needs_a_replay(interval: str, errors: int) -> None:
+    """Without gossip, the run's history could not explain the pull."""
+    script = f"{SETUP}repeatPull 0 2\nreplayGossip\nrepeatPull 0 1\nrepeatPull 0 77\nprintStore 1\nprintStore 2\n"
+    replies = [*map(json.loads, run(script, "--json", f"--gossip-interval={interval}").stdout.splitlines())]
+    assert sum(reply["type"] == "error" for reply in replies) == errors
+    assert [bool(reply["store"]) for reply in replies[-2:]] == [errors == 1, False]
+    assert replies[-1]["line"] == SETUP.count("\n") + 2
 
 
 def test_moves_several_chunks_over_a_lossy_link() -> None:
