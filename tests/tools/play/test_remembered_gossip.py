@@ -137,8 +137,8 @@ def check_random_session(play: PlayProcess, seed: int, length: int = 40) -> bool
     for number in range(length):
         play.do(random_line(rng, number, has_slow_links=seed % 2 == 1))
         time.sleep(rng.choice([0, 0.02, 0.06]))  # so that the next line comes before, during or after a round of gossip
-    # The kills end all gossip, and the revivals show what each server had.
-    live = play.do(*(f"{name} {one}" for one in SERVERS for name in ("killServer", "joinServer", "killServer")))
+    play.do(*(f"killServer {one}" for one in SERVERS))  # this ends all gossip; each server then shows what it had
+    live = play.do(*(f"{name} {one}" for one in SERVERS for name in ("joinServer", "killServer")))
     is_overtaken = play.post("news", seen=0)["overtaken"]
     assert pulls_of(live)
 
