@@ -455,7 +455,7 @@ class LiveScript:
             self._update(entry, DONE, result)
             if result:
                 line_memory.note_output(entry["memory"], result)
-            self._is_overtaken = log is not None and log.is_overtaken
+            self._is_overtaken |= log is not None and log.is_overtaken
             for line, pulls in found.items():
                 memory = self._entries[line]["memory"]
                 if memory.get("pulls") != pulls and (self._gossips or "pulls" in memory):
