@@ -144,6 +144,8 @@ def check_random_session(play: PlayProcess, seed: int, length: int = 40) -> bool
 
     play.do("# to be undone")
     replayed = act(play, "undo")
+    for old, new in zip(live, replayed, strict=True):
+        assert all(pull in pulls_of([old]) for pull in pulls_of([new]))
     before, after = outputs(live), outputs(replayed)
     assert changed(replayed) == {line: old for line, old in enumerate(before, 1) if old != after[line - 1]}
     assert run(saved(live), "--gossip-interval", "0").stdout.decode() == printed(replayed)
