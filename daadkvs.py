@@ -333,9 +333,11 @@ class Run:
         """Send a script line if that expresses the key and value exactly, and a JSON object otherwise."""
         if _fits_on_line(**data):
             return self._execute(name, node, data=data.values())
-        node_id = int(_to_id(name, node).decode("utf-8", "replace"))
-        fields = {field: raw.decode("utf-8", "surrogateescape") for field, raw in data.items()}
-        return self.command(json.dumps({"f": name, "ids": [node_id], **fields}))
+        return self.command(json.dumps(_to_object(name, node, **data)))
+
+    def _query(self, name: str, *ids: SupportsIndex, **data: bytes) -> Answer:
+        """Look at the cluster without shifting the line numbers that explanations cite."""
+        return self.command(json.dumps({**_to_object(name, *ids, **data), "line": False}))
 
     def _execute(self, name: str, *ids: SupportsIndex, data: Iterable[bytes] = ()) -> Answer:
         return self.command(b" ".join([name.encode(), *(_to_id(name, node) for node in ids), *data]))
@@ -384,7 +386,7 @@ class Run:
 
     def store(self, server: SupportsIndex) -> dict[Text, Text]:
         """Return a server's store, sorted by the bytes of the keys."""
-        return self.print_store(server).store or {}
+        return self._query("printStore", server).store or {}
 
     def stores(self) -> Stores:
         """Return the stores of all running servers. They are read one by one, and gossip may run in between."""
@@ -393,14 +395,14 @@ class Run:
 
     def versions(self, server: SupportsIndex, key: Text) -> list[Version]:
         """Return a server's siblings of a key, the winner first. There are several only if writes were concurrent."""
-        versions = self._execute_with_key("versions", server, key=_to_bytes(key)).json["versions"]
+        versions = self._query("versions", server, key=_to_bytes(key)).json["versions"]
         if any("value" not in version for version in versions):
             raise DaadkvsError(f"versions: {server} is a client, not a server")
         return [Version(_from_json(version["value"]), version["timestamp"], version["clock"]) for version in versions]
 
     def status(self) -> Status:
         """Return the servers, clients and partitions."""
-        status = self._execute("status").json["status"]
+        status = self._query("status").json["status"]
         servers = {}
         for server in status["servers"]:
             lacks = server.get("lacks")
@@ -416,7 +418,7 @@ class Run:
 
     def hosts(self) -> dict[int, str]:
         """Return the host of each server and client by id. The result is empty for a run on one machine."""
-        status = self._execute("status").json["status"]
+        status = self._query("status").json["status"]
         return {node["id"]: node["host"] for node in (*status["servers"], *status["clients"]) if "host" in node}
 
     def snapshot(self, since: SupportsIndex = 0) -> dict[str, Any]:
@@ -609,6 +611,15 @@ def _to_id(command: str, node: SupportsIndex | Text) -> bytes:
     if len(word.decode("utf-8", "replace").split()) != 1:
         raise DaadkvsError(f"{command}: not an id: {node!r:.80}")
     return word
+
+
+def _to_object(name: str, *ids: SupportsIndex, **data: bytes) -> dict[str, Any]:
+    """Return a command as a JSON object. Raises DaadkvsError."""
+    words = [_to_id(name, node).decode("utf-8", "replace") for node in ids]
+    if wrong := [word for word in words if not word.strip().isdecimal()]:
+        raise DaadkvsError(f"{name}: not an id: {wrong[0]:.80}")
+    fields = {field: raw.decode("utf-8", "surrogateescape") for field, raw in data.items()}
+    return {"f": name, "ids": [*map(int, words)], **fields}
 
 
 def _from_json(text: str) -> Text:

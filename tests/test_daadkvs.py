@@ -467,3 +467,18 @@ def test_startup_warning_comes_with_the_first_answer(tmp_path: Path) -> None:
     with daadkvs.Run(data_dir=tmp_path) as run:
         events = run.join_server(0).events
         assert ([event.type for event in events], run.events) == (["warning"], [*events])
+
+
+@pytest.mark.long
+def test_queries_are_not_lines(tmp_path: Path) -> None:
+    with Run(gossip_interval=0) as run:
+        run.script("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1")
+        assert (run.stores(), run.store(0), run.hosts(), run.versions(0, "x y")) == ({0: {}, 1: {}}, {}, {}, [])
+        with pytest.raises(DaadkvsError, match="printStore: server 9 is not running"):
+            run.store(9)
+        assert run.put(5, "x", "a").json["line"] == 5
+        run.get(6, "x")
+        assert run.stores() == {0: {"x": "a"}, 1: {}}
+        assert "(by client 5 in line 5)" in " ".join(run.snapshot()["why"])
+        assert "printStore" not in [entry.get("f") for entry in run.history()]
+        run.report(tmp_path / "report.html")

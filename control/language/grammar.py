@@ -75,7 +75,12 @@ COMMANDS: dict[str, Syntax] = {
 }
 """The commands of a script. This table drives parsing, usage errors, completion and the JSON form."""
 
-InspectionName = Literal["status", "versions", "snapshot", "pauseGossip", "resumeGossip", "replayGossip", "repeatPull"]
+InspectionName = Literal[
+    "status", "versions", "printStore", "snapshot", "pauseGossip", "resumeGossip", "replayGossip", "repeatPull"
+]
+
+QUERIES = "status", "versions", "printStore"
+"""They are lines of the script, unless they are sent as JSON objects with `"line": false`."""
 
 
 class Inspection(NamedTuple):
@@ -85,11 +90,8 @@ class Inspection(NamedTuple):
     ids: tuple[int, ...] = ()
     key: bytes | None = None
     """The one key that `versions` is asked for, if any."""
-
-    @property
-    def is_line(self) -> bool:
-        """Whether it counts as a line. Programs such as play send the others between the lines of a script."""
-        return self.name in ("status", "versions")
+    is_line: bool = False
+    """Whether it counts as a line. Programs such as play send the others between the lines of a script."""
 
 
 INTERACTIVE_COMMANDS = (
@@ -212,7 +214,7 @@ def _build(name: str, id_words: list[bytes], *data: bytes) -> Command | Inspecti
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
     if name not in COMMANDS:
-        return Inspection(cast(InspectionName, name), ids, key if data else None)
+        return Inspection(cast(InspectionName, name), ids, key if data else None, is_line=name in QUERIES)
     if len(value) > MAX_VALUE:
         raise CommandError(f"{name}: the value has {len(value)} bytes; at most {MAX_VALUE} are allowed")
     if name == "shapeConnection":
@@ -293,14 +295,16 @@ def _parse_json(line: bytes) -> Command | Inspection:
     required = data_field_names(name) if name in COMMANDS else ()
     if name == "versions" and "key" in fields:
         required = ("key",)
+    is_aside = name in QUERIES and fields.get("line") is False
     for field in fields:
-        if field not in ("f", "ids", *required):
+        if field not in ("f", "ids", *required) and not (field == "line" and is_aside):
             raise CommandError(f'{name}: unknown field "{printable(field)}"')
     ids, count = fields.get("ids", []), _PROGRAM_COMMANDS[name].ids
     if not isinstance(ids, list) or len(ids) != count or any(type(node_id) is not int for node_id in ids):
         raise CommandError(f'{name}: "ids" must be a list of {counted(count, "integer")}')
     words = [b"%d" % node_id for node_id in ids]
-    return _build(name, words, *(_json_bytes(name, field, fields.get(field)) for field in required))
+    parsed = _build(name, words, *(_json_bytes(name, field, fields.get(field)) for field in required))
+    return Inspection(cast(InspectionName, name), parsed.ids, parsed.key if required else None) if is_aside else parsed
 
 
 def _json_bytes(name: str, field: str, text: object) -> bytes:

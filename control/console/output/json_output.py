@@ -28,7 +28,7 @@ from control.console.output.status import count_missing
 from control.console.output.streams import OutputClosedError, write_all
 from control.console.output.text_output import TrackedOutput
 from control.console.output.versions import versions_to_json
-from control.language.grammar import Inspection, UncertainPutError, data_field_names
+from control.language.grammar import QUERIES, Inspection, UncertainPutError, data_field_names
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
 from control.why.tracker import SessionTracker
@@ -60,7 +60,7 @@ class JsonOutput(TrackedOutput):
     def begin_step(self, step: ScriptStep) -> None:
         self._step_start = time.monotonic_ns()
         super().begin_step(step)
-        if not step.number:  # see `Inspection.is_line`
+        if step.inspection and step.inspection.name not in QUERIES:  # their replies and errors name no line
             self._step = None
 
     # -- replies -------------------------------------------------------------------------------------------
@@ -78,12 +78,8 @@ class JsonOutput(TrackedOutput):
                 fields |= {"answer": Missing.KEY.value, "server": server}
             case StaleAnswers():
                 fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command, step.where)}
-            case Store(server, entries):
-                fields |= {
-                    "store": [[to_text(key), to_text(value)] for key, value, _ in entries],
-                    "server": server,
-                    "timestamps": [timestamp for _, _, timestamp in entries],
-                }
+            case Store():
+                fields |= _store(outcome)
             case PrintedStore() | Done():
                 pass
             case _:
@@ -92,6 +88,10 @@ class JsonOutput(TrackedOutput):
 
     def status(self, step: ScriptStep, overview: Overview) -> None:
         self._add_timed({**self._reply_fields(step, "ok"), "status": _status(overview)})
+
+    def store(self, step: ScriptStep, outcome: CommandOutcome) -> None:
+        assert isinstance(outcome, Store)
+        self._add_timed(self._reply_fields(step, "ok") | _store(outcome))
 
     def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
         self._add_timed({**self._reply_fields(step, "ok"), **versions_to_json(cluster, node_id, key)})
@@ -187,6 +187,11 @@ class JsonOutput(TrackedOutput):
         if self._lines:
             data, self._lines = "".join(self._lines).encode("ascii"), []
             write_all(1, data)
+
+
+def _store(store: Store) -> dict[str, Any]:
+    entries = [[to_text(key), to_text(value)] for key, value, _ in store.entries]
+    return {"store": entries, "server": store.server, "timestamps": [timestamp for _, _, timestamp in store.entries]}
 
 
 def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:

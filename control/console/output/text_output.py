@@ -107,6 +107,9 @@ class TextOutput:
     def status(self, step: ScriptStep, overview: Overview) -> None:
         """Answer the `status` command."""
 
+    def store(self, step: ScriptStep, outcome: CommandOutcome) -> None:
+        """Answer a `printStore` that is not a line."""
+
     def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
         """Answer the `versions` command. Raises CommandError."""
 

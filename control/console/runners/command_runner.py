@@ -124,6 +124,8 @@ class CommandRunner:
                     self.output.status(step, self.cluster.inspector.status())
                 case "versions":
                     self.output.versions(step, self.cluster, inspection.ids[0], inspection.key)
+                case "printStore":
+                    self.output.store(step, self.cluster.execute(Command("printStore", inspection.ids)))
                 case "snapshot":
                     self.output.snapshot(self.cluster, *inspection.ids)
                 case "pauseGossip" | "resumeGossip" | "replayGossip" | "repeatPull":
