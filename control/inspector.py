@@ -18,12 +18,17 @@ class Inspector:
     """Queries the servers and clients of one run."""
 
     def __init__(
-        self, members: Membership, supervisor: Supervisor, has_gossip: bool, gossiped_until: Callable[[], int]
+        self,
+        members: Membership,
+        supervisor: Supervisor,
+        has_gossip: Callable[[], bool],
+        gossiped_until: Callable[[], int],
     ) -> None:
         self._members = members
         self._supervisor = supervisor
         self.overview = members.overview
         self.has_gossip = has_gossip
+        """Returns False if gossip is off or paused."""
         self.gossiped_until = gossiped_until
         """Returns a timestamp: background gossip has moved no write with a later one."""
 

@@ -33,6 +33,7 @@ process. The details are a map:
 | error    | master  | text: the line on stderr; its parts where, line, command_name and reason; cause and node   |
 |          |         | (base/formats/causes.py). The event "warning" has the same form                                 |
 | killed   | master  | server: the id of a server that killServer stopped or that was found dead                  |
+| switched | master  | is_paused: whether pauseGossip is in effect from now on                                    |
 | stable   | master  | a stabilize has finished                                                                   |
 | started  | server  | incarnation; delta: the recovered data (base/formats/delta.py); damages: any corruption found;  |
 |          |         | clock: the recovered vector clock                                                          |

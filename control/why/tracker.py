@@ -247,7 +247,7 @@ class SessionTracker:
             partitions=overview.partitions(),
             unresponsive=overview.links.keys() - winners.keys(),
             is_any_down=bool(stopped),
-            has_gossip=self._inspector().has_gossip,
+            has_gossip=self._inspector().has_gossip(),
             was_delivered=any(self._record.has_received(server, key, required) for server in asked),
         )
         if not self._record.is_complete(required, gossiped_until):

@@ -88,7 +88,7 @@ class Whereabouts:
     """Stopped servers that may have received such a write unnoticed."""
     is_any_down: bool = False
     has_gossip: bool = True
-    """Whether the run has background gossip, even if the prompt or a script had stopped it at the time."""
+    """False if background gossip was off or paused."""
     was_delivered: bool = False
     """Whether such a write is known to have reached a server that was asked, before the get and after any data loss."""
 

@@ -279,7 +279,7 @@ class ExplanationChecker:
     is_live: bool
     """Whether the explanation comes from a running master, which doesn't see background gossip."""
     has_gossip: bool
-    """Whether the run has background gossip, even if that is paused."""
+    """Whether background gossip is on, even if a script holds it back."""
     said: set[tuple[object, ...]] = field(default_factory=set)
     replies: list[int] = field(default_factory=list)
     subjects: list[int] = field(default_factory=list)

@@ -139,7 +139,7 @@ class _Explainer:
         if not heard:
             return facts
         if facts.is_err_dep and facts.dependency and get.seen is not None:
-            facts.whereabouts = self._whereabouts(get.key, get.seen, heard)
+            facts.whereabouts = self._whereabouts(get, get.seen, heard)
         elif get.write is not None:
             # The timeline's winner differs from the answer if the trace comes from a store with another conflict rule.
             answer = self._held_write(get.write)
@@ -147,7 +147,7 @@ class _Explainer:
             facts.losers = self._other_siblings(answer, heard[-1])
         if (missed := self._missed.get(get.command)) is not None:
             facts.missed = self._held_write(missed)
-            facts.whereabouts = self._whereabouts(get.key, missed, heard[-1:])
+            facts.whereabouts = self._whereabouts(get, missed, heard[-1:])
             facts.not_asked = [*dropwhile(lambda one: one != asked[-1][0], self._connections[get.command])][1:]
         return facts
 
@@ -221,12 +221,12 @@ class _Explainer:
         put = self._timeline.operations[write.operation]
         return HeldWrite(write.value, write.timestamp, self._id(put.client), put.where)
 
-    def _whereabouts(self, key: str, wanted: int, asked: Sequence[ServerAnswer]) -> Whereabouts:
+    def _whereabouts(self, get: TimelineOperation, wanted: int, asked: Sequence[ServerAnswer]) -> Whereabouts:
         """Find the servers with the write *wanted* or a later one, when the first of the *asked* servers answered.
 
         Gossip may reach that server before the last one answers.
         """
-        events, writes, event = self._timeline.events, self._timeline.writes, asked[0].event
+        events, writes, event, key = self._timeline.events, self._timeline.writes, asked[0].event, get.key
         position, required = events[event].position, writes[wanted].timestamp
         holders = self._holders(key, required, position)
         lost = {
@@ -253,7 +253,7 @@ class _Explainer:
             lost={self._id(server): loss for server, loss in lost.items()},
             partitions=self._partitions(now),
             is_any_down=any(uptime and server not in running for server, uptime in uptimes.items()),
-            has_gossip=self._timeline.has_gossip,
+            has_gossip=get.has_gossip,
             was_delivered=any(one.server in reached and one.server not in lost for one in asked),
         )
 

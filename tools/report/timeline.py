@@ -256,6 +256,8 @@ class TimelineOperation:
     timestamp: int
     began: float
     command: int
+    has_gossip: bool = True
+    """False if background gossip was off or paused at the time."""
     ended: float = 0.0
     event: int | None = None
     """The event in which the client received the outcome, or None if it never did."""

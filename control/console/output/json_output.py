@@ -117,7 +117,6 @@ class JsonOutput(TrackedOutput):
                 cluster.repeat_pull(*request.ids)
             else:
                 cluster.pause_gossip("paused" if request.name == "pauseGossip" else "replayed")
-            cluster.inspector.has_gossip = cluster.settings.gossip_interval > 0 and cluster.gossip != "paused"
         finally:  # as for a snapshot
             self._add_timed({"type": "gossip", "paused": cluster.gossip != "running"})
 

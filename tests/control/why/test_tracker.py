@@ -15,12 +15,11 @@ HERE = "line 9"
 class FixedView:
     """A fixed view of client 5 and servers 0 to 2, of which server 0 is down."""
 
-    has_gossip = True
-
     def __init__(self, connections: tuple[int, ...], held: dict[int, tuple[bytes, int] | None], gossip: int) -> None:
         self._connections = connections
         self._held = held
         self.gossiped_until = lambda: gossip
+        self.has_gossip = lambda: True
 
     def overview(self) -> Overview:
         clients = {5: ClientOverview(50, self._connections)}
