@@ -9,8 +9,8 @@ It is only quoted, as a hint:
 
 | language | message | location |
 |---|---|---|
-| Python | the line after the last traceback | the last frame outside a library |
-| Java, Node.js | the line before the stack trace | the first frame outside a library |
+| Python | the line after the last traceback, also inside an exception group | the last frame outside a library |
+| Java, Node.js | the line before the stack trace, and the last error nested in it | the first frame outside a library |
 | Go | `panic:` or `fatal error:` | the first frame outside a library |
 | Rust, C++ | the line that reports the failure, and the next one | in the first of them |
 """
@@ -25,9 +25,11 @@ _TRACEBACK = "Traceback (most recent call last):"
 
 _FAILURE = re.compile(
     r"Exception in thread |panic: |fatal error: |thread '.*panicked at |terminate called |"
-    r"[\w.$]*(Error|Exception|Rejection|Interrupt)\b|"
+    r"[\w.$]*(Error|Exception|Rejection|Interrupt)\b|\[\w*Error: |"
     r"\S+:\d+:.* error: |\S+\.go:\d+:\d+: |error(\[E\d+\])?: "
 )
+_GROUP = re.compile(r".* \(\d+ sub-exceptions?\)$")
+_CAUSE = re.compile(r"Caused by: |\s+(\[\w+\]: )?\w*Error: ")
 _IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
 _MAVEN_ERROR = re.compile(r"\[(ERROR|FATAL)\] .*[^:]$")
 """A line that ends in a colon is only a heading."""
@@ -40,6 +42,9 @@ _STACK_LINE = re.compile(
 
 _COLOUR = re.compile(r"\x1b\[[\d;]*[mK]")
 
+_DECORATION = re.compile(r'(?m)^ +\| |^( +\+-|Exception in thread [^"]|Node\.js v|\(Use `node --trace-).*')
+"""What surrounds an error: in Python the box of a group and the heading of a thread, and in Node.js the last lines."""
+
 _VOLATILE = re.compile(
     r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/(submission/|(?=submission))|(?<=') \(\d+\)(?= panicked)"
 )
@@ -47,7 +52,7 @@ _VOLATILE = re.compile(
 
 _UNCAUGHT = re.compile(
     rb"^(Traceback \(most recent call last\)|(Syntax|Indentation|Tab)Error: |Exception in thread \"|panic: "
-    rb"|fatal error: |thread '.*panicked at |Node\.js v|.*Segmentation fault)",
+    rb"|fatal error: |thread '.*panicked at |Node\.js v|.*Segmentation fault|  [+|] Exception ?Group)",
     re.MULTILINE,
 )
 
@@ -150,12 +155,14 @@ def plain_text(output: bytes) -> str:
 
 def _find_errors(stderr: bytes) -> tuple[list[str], list[int]]:
     """Return the non-empty lines of stderr, and the indexes of those that begin an error message."""
-    lines = [line.rstrip() for line in plain_text(stderr).splitlines() if line.strip()]
+    lines = [line.rstrip() for line in _DECORATION.sub("", plain_text(stderr)).splitlines() if line.strip()]
     errors = []
     in_traceback = continues = False
     for index, line in enumerate(lines):
         if line.endswith(_TRACEBACK):
             in_traceback = True
+        elif _GROUP.match(line):  # Its members follow.
+            in_traceback = False
         elif not (continues or line[0].isspace() or line.startswith("Caused by: ")) and (
             in_traceback or _FAILURE.match(line[:_MAX_SCANNED_LENGTH]) or _PORT_IN_USE.search(line)
         ):
@@ -178,7 +185,7 @@ def _quote(lines: list[str], errors: list[int], number: int) -> list[str]:
         return _shorten([line for line in rest[:2] if not line.startswith("note: ")])
     frames = [match[1] for match in map(_FRAME.match, before) if match]
     stack = [match[1] for match in map(_STACK_LINE.match, rest) if match]
-    causes = [line for line in rest if line.startswith("Caused by: ")]
+    causes = [line for line in rest if _CAUSE.match(line)]
     return _shorten([rest[0], *(frames[-1:] or stack[:1]), *causes[-1:]])
 
 

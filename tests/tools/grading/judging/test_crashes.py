@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.grading.judging.crashes import failure_lines, notes_of_stderr
+from tools.grading.judging.crashes import failure_lines, notes_of_stderr, shows_failure
 from tools.grading.judging.marking import compare_output
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
@@ -57,6 +57,35 @@ Require stack:
 Node.js v20.20.2
 """
 
+NODE_GROUP = """\
+[AggregateError: All promises were rejected] {
+  [errors]: [
+    TypeError: bad peer
+        at Object.<anonymous> (master.js:1:29)
+  ]
+}
+
+Node.js v26.15.1
+"""
+
+NODE_CAUSE = """\
+Error: outer
+    at Object.<anonymous> (master.js:1:7) {
+  [cause]: TypeError: inner
+      at Object.<anonymous> (master.js:1:34)
+}
+"""
+
+NODE_TEXT = """\
+master.js:1
+throw "no such server"
+^
+no such server
+(Use `node --trace-uncaught ...` to show where the exception was thrown)
+
+Node.js v26.15.1
+"""
+
 CPP = """\
 terminate called after throwing an instance of 'std::out_of_range'
   what():  vector::_M_range_check: __n (which is 3) >= this->size() (which is 0)
@@ -92,6 +121,19 @@ SAMPLES = {
         ["thread 'main' panicked at src/main.rs:1:88:", "index out of bounds: the len is 0 but the index is 1"],
     ),
     "Node.js": (NODE, ["Error: Cannot find module './store'", "at Object.<anonymous> (master.js:1:1)"]),
+    "a group in Node.js": (
+        NODE_GROUP,
+        [
+            "[AggregateError: All promises were rejected]",
+            "at Object.<anonymous> (master.js:1:29)",
+            "TypeError: bad peer",
+        ],
+    ),
+    "a cause in Node.js": (
+        NODE_CAUSE,
+        ["Error: outer", "at Object.<anonymous> (master.js:1:7)", "[cause]: TypeError: inner"],
+    ),
+    "a string thrown in Node.js": (NODE_TEXT, ["no such server"]),
     "Python on Fedora": (FEDORA, ["queue.Full", 'File "master.py", line 4']),
     "C++": (CPP, [line.strip() for line in CPP.splitlines()]),
     "a compiler": (
@@ -142,3 +184,37 @@ def test_last_traceback_and_own_frame(tmp_path: Path) -> None:
     message, place = failure_lines(stderr)
     assert message.startswith("json.decoder.JSONDecodeError: Expecting")
     assert place == 'File "master.py", line 5'
+
+
+WRAPPERS = """\
+import threading
+def serve():
+    raise KeyError("peers")
+def group(*members):
+    try:
+        members[0]()
+    except Exception as error:
+        caught = error
+    raise ExceptionGroup("failed", [caught, *members[1:]])
+"""
+
+
+@pytest.mark.parametrize(
+    "statement",
+    ["group(serve)", "group(lambda: group(serve))", "threading.Thread(target=serve).start()"],
+    ids=["group", "nested group", "thread"],
+)
+def test_error_is_quoted_without_its_wrapper(tmp_path: Path, statement: str) -> None:
+    stderr = python(tmp_path, WRAPPERS + statement)
+    message = ["KeyError: 'peers'", 'File "master.py", line 3']
+    assert notes_of_stderr(RunResult(b"", stderr, "ended", 1)) == [f"End of stderr: {'; '.join(message)}"]
+    assert failure_lines(stderr) == message
+    assert shows_failure(stderr)
+
+
+def test_first_and_last_error_of_a_group(tmp_path: Path) -> None:
+    stderr = python(tmp_path, WRAPPERS + "group(serve, TypeError('second'), ValueError('third'))")
+    assert notes_of_stderr(RunResult(b"", stderr, "ended", 1)) == [
+        "First error on stderr: KeyError: 'peers'; File \"master.py\", line 3.",
+        "End of stderr: ValueError: third",
+    ]
