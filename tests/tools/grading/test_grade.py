@@ -116,7 +116,7 @@ def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
     notes = {name: one["problem"] or " ".join(one["tests"][0]["notes"]) for name, one in found.items()}
     assert notes["right.py"] == ""
     assert notes["orphans.py"] == "It left 2 processes running, which were killed."
-    assert "It timed out after " in notes["hangs.py"]  # later than 5 s on a busy machine
+    assert "It exceeded the time limit of 5 s" in notes["hangs.py"]
     assert "It printed binary data." in notes["binary.py"]
     assert "It exceeded the output limit and was killed." in notes["endless.py"]
     assert "It exceeded the process limit and was killed." in notes["forks.py"]

@@ -89,7 +89,7 @@ def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
     """Describe anything unusual about the end of a run."""
     notes = []
     if result.ending == "time":
-        notes.append(f"It timed out after {result.charged_seconds:.0f} s and was killed.")
+        notes.append(f"It exceeded the time limit of {result.time_limit:g} s and was killed.")
         if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
             notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
     elif result.ending == "failed":

@@ -120,6 +120,8 @@ class RunResult(NamedTuple):
     """The part of `seconds` in which its input was held back."""
     out_of_spare: bool = False
     """Whether `Input.spare` was used up, so that lines may have been sent before it was ready for them."""
+    time_limit: float = Limits().seconds
+    """The limit that reports name. The run may have been given more time."""
 
     @property
     def charged_seconds(self) -> float:

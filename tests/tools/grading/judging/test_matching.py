@@ -163,7 +163,7 @@ def test_answers_before_a_timeout_count() -> None:
     result = marked(CORRECT, ending="time")
     assert (result.correct, result.gained) == (False, 6)
     assert result.notes == (
-        "It timed out after 0 s and was killed.",
+        "It exceeded the time limit of 10 s and was killed.",
         "The last line that it answered is line 12 (get 5 a).",
     )
 

@@ -26,7 +26,7 @@ def assess(run: RunResult, **settings: object) -> tuple[CaseResult, list[str]]:
 @pytest.mark.parametrize(
     ("run", "cause"),
     [
-        (RunResult(cases.CORRECT, b"", "time", cut_off=True), "timed out"),
+        (RunResult(cases.CORRECT, b"", "time", cut_off=True), "time limit"),
         (RunResult(b"listening\n" + cases.CORRECT, b"", "ended"), "'listening'"),
     ],
     ids=["no exit", "log line"],
@@ -121,7 +121,7 @@ def test_interrupted_store_is_not_explained_as_a_bug() -> None:
     result = mark(cases.case(script), RunResult(b"a:x\nb:y\na:x\nb:", b"", "time", seconds=9, cut_off=True))
     (difference,) = result.differences
     assert difference.why == ("The program was killed here, so this answer may be incomplete.",)
-    assert result.notes == ("It timed out after 9 s and was killed.",)
+    assert result.notes == ("It exceeded the time limit of 10 s and was killed.",)
 
 
 @pytest.mark.long

@@ -51,4 +51,4 @@ def test_correct_program_passes(tmp_path: Path, code: str, options: list[str]) -
 @pytest.mark.parametrize("code", ["", HEARTBEAT], ids=["silent", "logging"])
 def test_hang_is_stopped(tmp_path: Path, code: str) -> None:
     test = result_of(tmp_path, f"print('a:b', flush=True)\n{code}time.sleep(1000)", "--timeout=1")
-    assert test["notes"][0].startswith("It timed out after ")
+    assert test["notes"][0].startswith("It exceeded the time limit of ")
