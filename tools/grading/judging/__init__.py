@@ -7,7 +7,8 @@ expected, allowed, matching      with `check = "outputs"`: compute the correct o
 diagnosis                        with `check = "outputs"`: ties, extra lines and the bugs behind wrong answers
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
 divisions                        where the answers in an output can end, and where a person would see them end
-fewest_faults, steps             align a wrong output with the script, and report its faults
+output_faults                    what a wrong output proves
+prefixes                         locate a fault, by running the program again on the start of the script
 format_faults                    the messages about missing, extra and malformed answers
 excerpts                         which lines of a long script bear on a fault
 witness                          the first violation of a guarantee, and the answers that prove it

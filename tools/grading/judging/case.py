@@ -78,6 +78,14 @@ class Case:
         questions = tuple(replace(question, line=new[question.line]) for question in self.questions)
         return replace(self, numbers=tuple(new.values()), commands=commands, questions=questions, reasons={})
 
+    def start(self, length: int) -> Case:
+        """Return the test that has only this many of the lines that a program receives."""
+        numbers = self.numbers[:length]
+        commands = {line: self.commands[line] for line in numbers if line in self.commands}
+        questions = tuple(question for question in self.questions if question.index < length)
+        script, allowed = self.script[:length], Allowed(self.allowed.steps[: len(questions)])
+        return replace(self, script=script, numbers=numbers, commands=commands, questions=questions, allowed=allowed)
+
     def with_pattern(self, pattern: str) -> Case:
         """Return a copy that uses another pattern, unless that is empty."""
         return replace(self, settings=replace(self.settings, pattern=pattern)) if pattern else self

@@ -6,8 +6,9 @@ Everything here describes the division of the output that was marked, so that no
 from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import replace
 
+from base.system.display import capital
 from tools.grading.judging.case import Case
-from tools.grading.judging.format_faults import FormatFaults, tie_of
+from tools.grading.judging.format_faults import describe_noise, name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import Matched, Span, restore_keys
 from tools.grading.judging.output import ParsedOutput, with_keys
@@ -33,16 +34,15 @@ def find_bug(case: Case, matched: Matched, wrong: set[int], unsure: Container[in
 
 def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noise: Sequence[bytes]) -> Iterator[str]:
     """Describe the first extra answer and the first of the *noise*, and count the others."""
-    describe = FormatFaults(case, output)
-    spans = dict(zip((question.line for question in case.questions), matched.spans, strict=True))
     if matched.extra:
         used = {position for span in matched.spans for position in range(*span)}
         position = next(position for position in range(len(output.answers)) if position not in used)
-        repeats = [describe.repeated(line, position) for line in _answers_with_line(case, output, matched, position)]
-        fault = tie_of(repeats) if repeats else describe.extra(spans, position, 1)
-        yield fault.message + _in_all(len(matched.extra), "extra answers")
+        message = f"{capital(output.name_line(output.positions[position]))} counts as an extra answer."
+        if repeated := _answers_with_line(case, output, matched, position):
+            message += f" It may repeat the answer to {' or '.join(name_line(case, line) for line in repeated[:3])}."
+        yield message + _in_all(len(matched.extra), "extra answers")
     if noise:
-        yield describe.noise(spans, output.raw.index(noise[0])).message + _in_all(len(noise), "such lines")
+        yield describe_noise(case, output, noise).message + _in_all(len(noise), "such lines")
 
 
 def _in_all(count: int, things: str) -> str:

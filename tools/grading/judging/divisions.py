@@ -19,9 +19,14 @@ from typing import NamedTuple
 
 from tools.grading.judging.case import ERRORS, Case, Line
 from tools.grading.judging.checkpoint import Answer, Checkpoint
+from tools.grading.judging.guarantees import Access
+from tools.grading.judging.witness import reads_of
 
 Ends = dict[int, list[int]]
 """The positions at which each question's answer can end, in ascending order. Its keys are script lines, in order."""
+
+ANY_LINE: Line = b"", b"\n"
+"""Stands for a line that is unknown, and makes its answer unknown. No program can print it."""
 
 _UNUSUAL_END, _CUT_OFF, _FAULT = 1, 1 << 20, 1 << 40
 """What a division pays for a store that ends although it could go on, for an incomplete answer, and for a fault."""
@@ -54,14 +59,16 @@ class Divisions:
         self._limits = self._find_store_limits()
         self.ends, self.furthest = self._find_ends(self._limits)  # of the divisions that get furthest
         self.is_well_formed = (len(self.ends), self.furthest) == (len(case.questions), len(self.pairs))
+        # The line of the first question that has no well-formed answer in any division, or 0.
+        self.unreached = next((question.line for question in case.questions[len(self.ends) :]), 0)
 
-    def is_error(self, value: bytes) -> bool:
+    def _is_error(self, value: bytes) -> bool:
         """Check for ERR_KEY or ERR_DEP, unless the script puts that very text."""
         return value in ERRORS and value not in self._keys_with
 
     def answer(self, line: int, start: int, end: int) -> Answer:
         """Return the answer in a span. A bare value that could belong to several keys has the empty key."""
-        if asked := self._case.commands[line].key:
+        if (asked := self._case.commands[line].key) and ANY_LINE not in self.pairs[start:end]:
             return {asked: self.pairs[start][1]} if end > start else {}
         return dict(self.entries[start:end])
 
@@ -69,46 +76,33 @@ class Divisions:
         """Check whether the program was stopped at this position."""
         return position == self._cut
 
-    def is_repetition(self, start: int, end: int) -> bool:
-        """Check whether all lines in a span repeat the line before it."""
-        return start > 0 and all(self.pairs[position] == self.pairs[start - 1] for position in range(start, end))
-
     def ends_after(self, line: int, start: int, ends: list[int]) -> list[int]:
         """Return those of the *ends* at which a well-formed answer that begins at *start* can end."""
         first, last = self._reach(line, start, self._limits)
         return ends[bisect_left(ends, first) : bisect_right(ends, last)]
 
-    @property
+    @cached_property
     def natural_ends(self) -> Ends:
-        """The divisions that a person would see."""
-        return self._natural[0]
-
-    @cached_property
-    def sorts_stores(self) -> bool:
-        """Whether the program evidently sorts its stores.
-
-        Two sorted stores in a row that share several keys can't be two parts of an unsorted one.
-        """
-        ends, is_sorted = self._natural
-        stores = [dict(self.entries[starts[-1] : stops[-1]]).keys() for _, starts, stops in _steps(ends)]
-        stores = [keys for keys in stores if len(keys) > 1]
-        return is_sorted and any(len(one & other) > 1 for one, other in pairwise(stores))
-
-    @cached_property
-    def _natural(self) -> tuple[Ends, bool]:
-        """The divisions that a person would see, and whether all their stores are sorted.
+        """The divisions that a person would see.
 
         They have sorted stores if the format allows it, then the fewest faults, and then stores that end only where the
         keys start over.
         """
         if all(len(ends) == 1 for ends in self.ends.values()):
-            return self.ends, False  # There is no choice, so the order doesn't matter.
+            return self.ends  # There is no choice, so the order doesn't matter.
         limits = self._find_store_limits(is_sorted=True)
         ends, furthest = self._find_ends(limits)
-        is_sorted = (len(ends), furthest) == (len(self.ends), self.furthest)
-        if not is_sorted:
+        if (len(ends), furthest) != (len(self.ends), self.furthest):
             ends, limits = self.ends, self._limits
-        return self._cheapest(ends, limits, set(limits), _CUT_OFF)[0], is_sorted
+        return self._cheapest(ends, limits, set(limits), _CUT_OFF)[0]
+
+    def natural_division(self) -> Ends:
+        """Return the one of the `natural_ends` in which each answer is as long as possible."""
+        division, end = {}, 0
+        for line, ends in self.natural_ends.items():
+            end = self.ends_after(line, end, ends)[-1]
+            division[line] = [end]
+        return division
 
     def least_faulty(self, most_complete: bool = False) -> tuple[Ends, int]:
         """Return the divisions with the fewest faults, and that number. If any division is valid, it is among them.
@@ -118,7 +112,7 @@ class Divisions:
         ends, cost = self._cheapest(self.ends, self._limits, range(len(self.pairs) + 1), _CUT_OFF * most_complete)
         return ends, cost // _FAULT
 
-    def undisputed_answers(self, ends: Ends) -> dict[int, Answer]:
+    def agreed_answers(self, ends: Ends) -> dict[int, Answer]:
         """Return the complete answers that are the same in all these divisions."""
         answers = {
             line: self.answer(line, starts[0], stops[0])
@@ -126,6 +120,39 @@ class Divisions:
             if len(starts) == len(stops) == 1 and not self.is_cut_off_at(stops[0])
         }
         return {line: answer for line, answer in answers.items() if b"" not in answer}
+
+    def agreed_reads(self, ends: Ends) -> list[Access]:
+        """Return the keys of each answer that all these divisions give the same value, or none."""
+        reads: list[Access] = []
+        for line, starts, stops in _steps(ends):
+            certain = self.answer(line, starts[-1], stops[0])
+            asked = self._case.commands[line].key
+            possible = {asked or key for key, _ in self.entries[starts[0] : stops[-1]]}
+            if b"" not in possible and not self.is_cut_off_at(stops[-1]):
+                disputed = possible - certain.keys()
+                reads += (read for read in reads_of(self._case, line, certain) if read.key not in disputed)
+        return reads
+
+    def fewest_edits(self) -> int:
+        """Return a lower bound of the lines that must be added, removed or replaced to get the right format."""
+        costs = list(range(len(self.pairs) + 1))  # of the questions so far, by the position at which they end
+        for question in self._case.questions:
+            before, costs = costs, [costs[0] + bool(question.key and not self.is_cut_off_at(0))]
+            stores = deque([(costs[0], self._limits[0])])  # the cost and the limit of a store's starts, ascending
+            for end, (key, _) in enumerate(self.pairs, 1):
+                extra = costs[-1] + 1
+                if question.key:
+                    missing = before[end] + (not self.is_cut_off_at(end))
+                    costs.append(min(extra, missing, before[end - 1] + (key not in (question.key, b""))))
+                    continue
+                cost = min(extra, before[end])  # After an extra line, a store may start over.
+                while stores and stores[-1][0] >= cost:
+                    stores.pop()
+                stores.append((cost, self._limits[end]))
+                while stores[0][1] < end:
+                    stores.popleft()
+                costs.append(stores[0][0])
+        return costs[-1]
 
     # -- the format ----------------------------------------------------------------------------------------
 
@@ -141,7 +168,7 @@ class Divisions:
         next_key = b""
         for position in reversed(range(len(self.entries))):
             key, value = self.entries[position]
-            if self.is_error(value):
+            if self._is_error(value):
                 limit = position
             elif is_sorted and next_key and key > next_key:
                 limit = position + 1

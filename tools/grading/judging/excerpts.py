@@ -1,6 +1,6 @@
 """Choosing the lines of a long script that bear on one fault."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
@@ -35,13 +35,6 @@ def relevant_lines(case: Case, violation: RunViolation) -> list[int]:
     if puts and violation.kind in (Kind.ISOLATION, Kind.UNEXPECTED):
         lines.update(_server_links(case, max(puts), max(cited)))
     return sorted(lines)
-
-
-def since_last_answer(case: Case, answers: Mapping[int, object], unanswered: int) -> tuple[int, ...]:
-    """Return the commands from the last printed answer to the *unanswered* line, or to the end if that is 0."""
-    last = unanswered or max(case.commands, default=0)
-    first = max((line for line, answer in answers.items() if answer and line <= last), default=0)
-    return tuple(line for line in case.commands if first <= line <= last)
 
 
 def _client_connections(case: Case, cited: Collection[int]) -> Iterator[int]:

@@ -29,9 +29,6 @@ UNKNOWN_DATA_HINT = "did the program alter what was put, or is a server or a dat
 
 _MAX_CITED = 8
 
-TIE = "The output doesn't show"
-"""The start of each sentence that gives equally good explanations."""
-
 
 class Kind(Enum):
     """A kind of failure. Most are named after the guarantee that is violated."""
@@ -62,7 +59,7 @@ class RunViolation(NamedTuple):
     contradicts: int = 0
     """If servers disagree after a stabilize, the line with the other answer."""
     unanswered: int = 0
-    """If the run as a whole is at fault, the first line without an answer."""
+    """After a crash or a hang, a line at or before which the first missing answer is."""
     output_line: int = 0
     """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
     lines: tuple[int, ...] = ()
@@ -76,14 +73,14 @@ class RunViolation(NamedTuple):
     def headline(self) -> str:
         """The title of a report."""
         if self.is_conditional:
-            return f"{self.kind.value} is violated if an earlier answer is right"
+            return "Contradictory answers"
         others = Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.UNCLEAR, Kind.MISSING_ERR_DEP
         return self.kind.value if self.kind in others else f"{self.kind.value} violated"
 
     @property
     def at_fault(self) -> tuple[int, ...]:
         """The script lines whose answers are, or may be, wrong or missing."""
-        return tuple(sorted({self.line, self.unanswered, *self.lines} - {0}))
+        return tuple(sorted({self.line, *self.lines} - {0}))
 
 
 class Access(NamedTuple):

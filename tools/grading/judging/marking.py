@@ -1,5 +1,6 @@
 """Marking one run: how much of its output is correct, and what is wrong with the rest."""
 
+import re
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -10,11 +11,18 @@ from base.formats.omissions import first_difference
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import describe_ending, environment_cause, has_crashed, notes_of_stderr
+from tools.grading.judging.checkpoint import Answer
+from tools.grading.judging.crashes import (
+    describe_ending,
+    environment_cause,
+    failure_lines,
+    has_crashed,
+    notes_of_stderr,
+)
 from tools.grading.judging.diagnosis import describe_extra_lines, find_bug, repeating_neighbours, rivals_of
 from tools.grading.judging.divisions import Divisions
-from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines, since_last_answer
-from tools.grading.judging.guarantees import TIE, Kind, RunViolation
+from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
+from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import (
     Matched,
     Span,
@@ -26,12 +34,18 @@ from tools.grading.judging.matching import (
 )
 from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
-from tools.grading.judging.verdict import check_run, describe_last_answer
+from tools.grading.judging.verdict import check_run, describe_lost_output
 from tools.grading.judging.witness import describe_conflict
 from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
+
+TIE = "The output doesn't show"
+"""The start of each sentence that gives equally good explanations."""
+
+RERUN = "It was run again on the start of the script. "
+"""The start of each message about a rerun."""
 
 MAX_KEPT_ANSWERS = MAX_SHORT_SCRIPT
 """How many answers a mark keeps for the diagram."""
@@ -156,25 +170,35 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     violations = verdict.violations
     if not violations:
         return Mark(True, 1, 1, notes=tuple(verdict.notes))
+    result = failed_mark(case, violations, verdict.answers)._replace(output=_start_of_output(run.stdout))
+    if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
+        result = result._replace(notes=(*result.notes, *notes_of_stderr(run)))
+    has_answers = case.questions and run.stdout.strip()
+    return result._replace(sole_fault=" ".join(result.notes)) if has_answers and verdict.answers_correct else result
+
+
+def failed_mark(case: Case, violations: list[RunViolation], known: Mapping[int, Answer]) -> Mark:
+    """Return the mark of a run with these violations. It quotes only the *known* answers."""
+    answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in sorted(known.items())}
     notes = [violation.message for violation in violations]
     differences: tuple[Difference, ...] = ()
-    if witness := next((violation for violation in violations if violation.line), None):
-        lines = witness.at_fault
-        why = describe_conflict(lines) if len(lines) > 1 else witness.message
+    if (witness := next((one for one in violations if one.line), None)) and answers.keys() >= {*witness.lines}:
+        why = describe_conflict(witness.lines) if len(witness.lines) > 1 else witness.message
         differences = tuple(
-            Difference(line, to_text(case.commands[line].line), (), _format_answer(verdict.answers.get(line)), (why,))
-            for line in lines
+            Difference(line, to_text(case.commands[line].line), (), _format_answer(answers[line]), (why,))
+            for line in witness.lines
         )
         if notes[-1] == why:  # Differences are shown after the notes, so this keeps the order.
             notes.pop()
-    if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
-        notes += notes_of_stderr(run)
-    result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _start_of_output(run.stdout))
-    result = result._replace(excerpt=_excerpt(case, violations, verdict.answers))
-    if differences:
-        result = result._replace(answers=_first_answers(verdict.answers.items()))
-    has_answers = case.questions and run.stdout.strip()
-    return result._replace(sole_fault=" ".join(notes)) if has_answers and verdict.answers_correct else result
+    kept, excerpt = _first_answers(answers.items() if differences else ()), _excerpt(case, violations, answers)
+    return Mark(False, 0, 1, differences, tuple(notes), tuple(violations), answers=kept, excerpt=excerpt)
+
+
+def summarize(violation: RunViolation, run: RunResult) -> str:
+    """Say in one line what failed: the heading, and the error of a crash or else the first sentence."""
+    errors = failure_lines(run.stderr) if violation.kind is Kind.CRASH and run.status > 0 else []
+    sentence = re.split(r"(?<=\.) (?=[A-Z])", violation.message.removeprefix(RERUN))[0]
+    return f"{violation.headline}: {'; '.join(errors) or sentence}"
 
 
 def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
@@ -192,9 +216,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
     answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
-    last = max((line for line, answer in answers.items() if answer), default=0)
-    if crashed and last and not differences:
-        notes.insert(1, describe_last_answer(case, last))
+    if ends_early and (lost := describe_lost_output(run)):
+        notes.insert(1, lost)
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
@@ -206,10 +229,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
     faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
-    if crashed:
-        unanswered = next((line for line, answer in answers.items() if line > last and answer is None), 0)
-        faults.append(RunViolation(Kind.CRASH, 0, "", evidence=since_last_answer(case, answers, unanswered)))
-    result = result._replace(excerpt=_excerpt(case, faults, answers))
+    if not (crashed and differences and (differences[0].got == NOTHING or differences[0].line in unsure)):
+        result = result._replace(excerpt=_excerpt(case, faults, answers))  # A crash need not be where the output ends.
     if differences:
         return result._replace(answers=_first_answers(answers.items()))
     if case.questions and case.settings.credit == "script" and not matched.extra:
@@ -237,7 +258,7 @@ def _differences(
         why = tuple(_why(case, number, got, correct, scored.finished))
         rivals = () if index >= _MAX_TIES or unmatched or crashed else _rivals(case, output, scored, number)
         if number == interrupted:
-            why = ("The program was killed here, so this answer may be incomplete.",)
+            why = ("The program was killed, and its output ends here, so this answer may be incomplete.",)
         elif rivals:
             others = " or ".join(f"line {line}" for line in rivals)
             amount = "many" if len(got or ()) > len(correct) else "few"
@@ -310,10 +331,7 @@ def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
     """Yield where a person would see each answer end, as far as the format is correct."""
     if len(case.script) * len(output.answers) > _MAX_DIVIDED_SIZE:
         return
-    divisions = Divisions(case, output.answers, cut_off=False)
-    end = 0
-    for line, ends in divisions.natural_ends.items():
-        end = divisions.ends_after(line, end, ends)[-1]
+    for (end,) in Divisions(case, output.answers, cut_off=False).natural_division().values():
         yield end
 
 
@@ -327,9 +345,9 @@ def _ends_early(case: Case, output: ParsedOutput, scored: _Scored) -> bool:
 
 
 def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | None:
-    """Return the number of the question whose answer our kill may have cut short."""
+    """Return the number of the question whose answer a kill may have cut short."""
     last = max((number for number, answer in enumerate(matched.answers) if answer), default=None)
-    if last is None or not run.cut_off:
+    if last is None or not (run.cut_off or run.status < 0):
         return None
     return last if case.questions[last].key is None or not run.stdout.endswith(b"\n") else None
 

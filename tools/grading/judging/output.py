@@ -2,7 +2,9 @@
 
 import re
 from collections.abc import Iterable
+from itertools import islice
 
+from base.system.display import printable
 from base.system.text import from_text, to_text
 from tools.grading.judging.case import Case, Line
 
@@ -13,6 +15,7 @@ class ParsedOutput:
     def __init__(self, case: Case, stdout: bytes, cut_off: bool = False) -> None:
         """*cut_off* means that the program was stopped, so its output may end anywhere, even within a line."""
         self.cut_off = cut_off
+        self._stdout = stdout
         self.raw = read_lines(stdout[: stdout.rfind(b"\n") + 1] if cut_off else stdout)
         self.answers: list[Line] = []
         self.positions: list[int] = []  # the index in `raw` of each answer
@@ -28,6 +31,11 @@ class ParsedOutput:
                 self.positions.append(position)
             else:
                 self.noise.append(raw)
+
+    def name_line(self, index: int) -> str:
+        """Name and quote a line, given its index in `raw`. Its number counts empty lines too."""
+        numbers = (number for number, line in enumerate(self._stdout.split(b"\n"), 1) if read_lines(line))
+        return f"output line {next(islice(numbers, index, None))} ('{printable(self.raw[index])}')"
 
 
 def read_lines(output: bytes) -> list[bytes]:

@@ -7,7 +7,7 @@ them, either may be the empty one. An output is wrong only if every reading is.
 
 The readings that a person would see come first (divisions.py). They are followed through the script, and those that
 violate a guarantee are dropped. Other readings are followed only if they could be valid, or more complete. If none is
-valid, the output is wrong, and fewest_faults.py explains it. That explanation never changes a mark.
+valid, the output is wrong, and output_faults.py explains it. That explanation never changes a mark.
 
 Keys are checked independently, so one walk along a store checks all of its possible ends. If too many readings reach
 the same position, they are merged into one in which the disputed answers are unknown. That keeps the time polynomial,
@@ -20,32 +20,17 @@ are unknown, and violate nothing.
 import math
 from collections.abc import Iterator
 from functools import partial
-from itertools import accumulate, pairwise
+from itertools import pairwise
 from typing import NamedTuple
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer, Checkpoint
-from tools.grading.judging.divisions import Divisions, Ends
-from tools.grading.judging.fewest_faults import Explainer, Explanation
-from tools.grading.judging.format_faults import FormatFaults
-from tools.grading.judging.guarantees import ERR_KEY, RunViolation
-from tools.grading.judging.output import ParsedOutput
+from tools.grading.judging.divisions import ANY_LINE, Divisions, Ends
+from tools.grading.judging.guarantees import ERR_KEY
 from tools.grading.judging.witness import all_reads, first_violation
 
 _MAX_READINGS = 8
 """Per position in the output."""
-
-
-class OutputVerdict(NamedTuple):
-    """The result of checking one output."""
-
-    violations: list[RunViolation]
-    answers: dict[int, list[bytes]]
-    """The lines of each answer, by script line, as far as the output could be read."""
-    unanswered: int
-    """The script line at which the output ends too early, or else the first without an answer, or 0."""
-    answers_correct: bool
-    """Whether every answer is there and correct, even if there are other lines too."""
 
 
 class Reading(NamedTuple):
@@ -69,47 +54,27 @@ class _Option(NamedTuple):
     unanswered: int
 
 
-def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
-    """Check an output against the guarantees, as configured by the case's settings."""
-    reader, describe = _OutputReader(case, output), FormatFaults(case, output)
-    if reading := reader.valid_reading():
-        bounds = pairwise(accumulate(map(len, reading.answers.values()), initial=0))
-        found = Explanation([], reading.answers, dict(zip(reading.answers, bounds, strict=True)), reading.unanswered)
-    else:
-        found = Explainer(case, output, reader.divisions, describe).explain()
-    violations = _with_noise(output, found, describe) if output.noise else found.violations
-    answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in found.answers.items()}
-    return OutputVerdict(violations, answers, found.unanswered, bool(reading) and not found.unanswered)
-
-
-def _with_noise(output: ParsedOutput, found: Explanation, describe: FormatFaults) -> list[RunViolation]:
-    """Add the first line that is not an answer, unless a violation quotes it."""
-    quoting = [violation for violation in found.violations if violation.output_line]
-    index = min(describe.garbled.values()) if describe.garbled else output.raw.index(output.noise[0])
-    noise = describe.noise(found.spans, index)
-    if describe.garbled:  # The other answers may only seem wrong or incomplete.
-        return [min([*quoting, noise], key=lambda violation: violation.output_line)]
-    is_quoted = any(violation.output_line == noise.output_line for violation in quoting)
-    return found.violations if is_quoted else [noise, *found.violations]
+def valid_reading(case: Case, divisions: Divisions) -> Reading | None:
+    """Return a reading without faults, and the most complete one if the output is cut off."""
+    values = (pair[1] for pair in divisions.pairs if pair != ANY_LINE)
+    is_readable = divisions.is_well_formed and case.values.issuperset(values)
+    return _OutputReader(case, divisions).read() if is_readable else None
 
 
 class _OutputReader:
-    def __init__(self, case: Case, output: ParsedOutput) -> None:
+    def __init__(self, case: Case, divisions: Divisions) -> None:
         self._case = case
-        self.divisions = Divisions(case, output.answers, output.cut_off)
+        self.divisions = divisions
 
-    def valid_reading(self) -> Reading | None:
-        """Return a reading without faults, and the most complete one if the output is cut off."""
+    def read(self) -> Reading | None:
         divisions = self.divisions
-        if not divisions.is_well_formed or any(value not in self._case.values for _, value in divisions.pairs):
-            return None
         reading = self._follow(divisions.natural_ends)
         if (reading and not reading.unanswered) or divisions.natural_ends == divisions.ends:
             return reading
         ends, faults = divisions.least_faulty(most_complete=bool(reading))
         if ends == divisions.natural_ends:
             return reading
-        undisputed = all_reads(self._case, divisions.undisputed_answers(ends))
+        undisputed = all_reads(self._case, divisions.agreed_answers(ends))
         if not reading and (faults or first_violation(self._case, undisputed)):
             return None
         return max(filter(None, (reading, self._follow(ends))), key=_progress, default=None)

@@ -77,9 +77,8 @@ def find_witness(case: Case, reads: list[Access]) -> RunViolation | None:
 def with_single_cause(case: Case, reads: list[Access], violation: RunViolation) -> RunViolation:
     """Add to a witness's message which answers alone would explain everything. The *reads* are the whole output."""
     causes = []
-    for line in violation.lines:
-        others = [read for read in reads if read.line != line]
-        if others and not first_violation(case, others):
+    for line in violation.lines if len(violation.lines) > 1 else ():
+        if not first_violation(case, [read for read in reads if read.line != line]):
             causes.append(f"line {line}")
     if not causes:
         return violation

@@ -1,7 +1,9 @@
 """Running every submission on every test, and adding the marks up to scores."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections import defaultdict, deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
@@ -11,6 +13,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.prefixes import PrefixSearch
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -18,6 +21,15 @@ from tools.grading.running.workspace import Job
 
 _MAX_LINES, _MAX_LINE_BYTES = 100, 1_000
 """How much of an output is searched for answers in another format."""
+
+RERUN_SECONDS = 30.0
+"""For all reruns of one submission."""
+
+_OVERHEAD_SECONDS = 0.05
+"""What starting and checking a rerun adds to the program's own time."""
+
+_MAX_KEPT_BYTES = 1 << 20
+"""How much of an output is kept for its reruns."""
 
 
 @dataclass(frozen=True)
@@ -33,6 +45,8 @@ class CaseResult:
     """The total time of all runs."""
     has_answers: bool = True
     """Whether any run answered a get, rightly or wrongly. Only a `Grader` finds that out."""
+    runs: tuple[RunResult, ...] = ()
+    """The run behind each mark, until `Reruns` has used it."""
 
     @property
     def correct_runs(self) -> int:
@@ -161,6 +175,70 @@ def has_answers(case: Case, stdout: bytes) -> bool:
     return resemble_answers(case, [*lines])
 
 
+class Reruns:
+    """Explains the failed tests of one submission better, by running it on the start of their scripts.
+
+    The first test with each kind of failure goes first. Hidden tests are left out, because students never see them.
+    """
+
+    def __init__(
+        self, submission: Submission, results: Iterable[CaseResult], limits: Limits, seconds: float = RERUN_SECONDS
+    ) -> None:
+        self._results = sorted(results, key=lambda result: result.number)
+        self._searches: dict[int, PrefixSearch] = {}  # by the number of the test
+        firsts: dict[object, int] = {}
+        for result in self._results:
+            if not result.passed and result.case.settings.visibility != "hidden":
+                case, mark = result.case.with_pattern(submission.rules.pattern), result.shown
+                self._searches[result.number] = PrefixSearch(case, result.runs[result.marks.index(mark)], mark)
+                firsts.setdefault(tuple(violation.kind for violation in mark.violations), result.number)
+        order = dict.fromkeys([*firsts.values(), *self._searches])
+        self._jobs = self._make_jobs(submission, [self._searches[number] for number in order], limits, seconds)
+
+    @property
+    def results(self) -> list[CaseResult]:
+        """The results in the order of the tests, with what the reruns have found so far."""
+        return [*map(self._explained, self._results)]
+
+    def next_job(self, previous: RunResult | None = None) -> Job | None:
+        """Return the next rerun, given the result of the *previous* one, or None if there is no more."""
+        try:
+            return self._jobs.send(previous) if previous else next(self._jobs)
+        except StopIteration:
+            return None
+        except Exception as error:  # A bug here must not cost the marks.
+            diagnose(error)
+            return None
+
+    def run(self, workers: Workers) -> list[CaseResult]:
+        """Do all reruns, and return the `results`. Nothing else may be running on these workers."""
+        run = None
+        while job := self.next_job(run):
+            ((_, run),) = workers.run([job])
+        return self.results
+
+    def _make_jobs(
+        self, submission: Submission, searches: Iterable[PrefixSearch], limits: Limits, seconds: float
+    ) -> Generator[Job, RunResult]:
+        for search in searches:
+            prefixes = search.reruns()
+            with suppress(StopIteration):
+                prefix = next(prefixes)
+                while seconds > 0:
+                    timeout = min(prefix.settings.timeout, seconds)
+                    run = yield submission.job(None, input_of(prefix), limits._replace(seconds=timeout))
+                    seconds -= run.seconds + _OVERHEAD_SECONDS
+                    if run.ending == "time" or failure_of_run(run):
+                        break
+                    prefix = prefixes.send(run)
+
+    def _explained(self, result: CaseResult) -> CaseResult:
+        search, shown = self._searches.get(result.number), result.shown
+        return replace(
+            result, marks=tuple(search.mark if search and one is shown else one for one in result.marks), runs=()
+        )
+
+
 class _Token(NamedTuple):
     """Identifies a run by the indexes of its submission and its case."""
 
@@ -185,28 +263,58 @@ class Grader:
         self._explain = explain
         self._explained: set[int] = set()
 
-    def grade(self, submissions: Sequence[Submission]) -> Iterator[tuple[int, CaseResult | str]]:
-        """Run all tests. Yield each result as it completes, with the index of its submission.
+    def grade(self, submissions: Sequence[Submission], reruns: bool = True) -> Iterator[tuple[int, CaseResult | str]]:
+        """Run all tests. Yield each result with the index of its submission, a failed one after the *reruns*.
 
         If the grader fails, yield the problem instead, and skip the rest of that submission.
         """
-        runs: dict[_Token, list[tuple[Mark, bool, float]]] = {}
+        runs: dict[_Token, list[tuple[Mark, bool, RunResult]]] = {}
+        failed: defaultdict[int, list[CaseResult]] = defaultdict(list)
+        tests_left = [len(self._cases)] * len(submissions)
         skipped: set[int] = set()
+        urgent: deque[Job] = deque()
+
+        def rerun(index: int, pending: Reruns, previous: RunResult | None) -> Iterator[tuple[int, CaseResult]]:
+            if job := pending.next_job(previous):
+                urgent.append(job._replace(token=partial(rerun, index, pending)))
+            else:
+                yield from ((index, result) for result in pending.results)
+
         jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
-        for job, run in self._workers.run(jobs):
-            token: _Token = job.token
-            if token.submission in skipped:
+        for job, run in self._run(jobs, urgent):
+            if callable(job.token):
+                yield from job.token(run)
                 continue
-            done = runs.setdefault(token, [])
+            index, number = job.token
+            if index in skipped:
+                continue
+            done = runs.setdefault(job.token, [])
             try:
-                done.append((*self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
+                marked, answered = self._mark(number, run, submissions[index].rules.pattern)
             except Exception as error:
-                skipped.add(token.submission)
-                yield token.submission, diagnose(error)
-            if len(done) == self._cases[token.case].settings.runs:
-                marks, answered, seconds = zip(*runs.pop(token), strict=True)
-                case = self._cases[token.case]
-                yield token.submission, CaseResult(case, token.case + 1, marks, round(sum(seconds), 3), any(answered))
+                skipped.add(index)
+                yield index, diagnose(error)
+                continue
+            done.append((marked, answered, run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")))
+            if len(done) < self._cases[number].settings.runs:
+                continue
+            marks, answers, kept = zip(*runs.pop(job.token), strict=True)
+            seconds = round(sum(one.seconds for one in kept), 3)
+            result = CaseResult(self._cases[number], number + 1, marks, seconds, any(answers), kept)
+            if result.passed or not reruns:
+                yield index, replace(result, runs=()) if reruns else result
+            else:
+                failed[index].append(result)
+            tests_left[index] -= 1
+            if not tests_left[index]:
+                yield from rerun(index, Reruns(submissions[index], failed.pop(index, ()), self._limits), None)
+
+    def _run(self, jobs: Iterator[Job], urgent: deque[Job]) -> Iterator[tuple[Job, RunResult]]:
+        """Run the *jobs*. Those that are added to *urgent* meanwhile go first."""
+        while True:
+            yield from self._workers.run(iter(lambda: urgent.popleft() if urgent else next(jobs, None), None))
+            if not urgent:  # Otherwise they came after the workers had found no more jobs.
+                return
 
     def _jobs(self, submissions: Sequence[Submission]) -> Iterator[Job]:
         for index, submission in enumerate(submissions):

@@ -1,0 +1,117 @@
+"""Saying what an output proves about its faults, without guessing which line answers which command.
+
+A malformed output gets no finding about the guarantees, and an answer is quoted only if all divisions agree on it.
+prefixes.py finds out more, by running the program again.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from base.formats.omissions import abridged
+from base.system.display import printable
+from tools.grading.judging.case import ERRORS, Case, Line
+from tools.grading.judging.checkpoint import Answer
+from tools.grading.judging.divisions import ANY_LINE, Divisions
+from tools.grading.judging.format_faults import describe_noise, describe_unknown_value, name_line
+from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.output import ParsedOutput
+from tools.grading.judging.readings import valid_reading
+from tools.grading.judging.witness import find_witness, with_single_cause
+
+_MAX_LISTED = 4
+
+_MAX_SIZE = 200_000
+"""Questions times lines of output. In a larger output, faults are neither counted nor repaired."""
+
+
+class OutputVerdict(NamedTuple):
+    """The result of checking one output."""
+
+    violation: RunViolation | None
+    answers: dict[int, Answer]
+    """Those on which all divisions agree, by script line."""
+    unanswered: int
+    """If the output was cut off too early, a script line at or before which the first missing answer is."""
+    answers_correct: bool
+    """Whether every answer is there and correct, even if there are other lines too."""
+
+
+def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
+    """Check an output against the guarantees, as configured by the case's settings."""
+    divisions = Divisions(case, output.answers, output.cut_off)
+    violation, answers, unanswered = None, {}, 0
+    if reading := valid_reading(case, divisions):
+        answers, unanswered = divisions.agreed_answers(divisions.ends), reading.unanswered
+    elif output.cut_off and divisions.is_well_formed:
+        unanswered = Divisions(case, output.answers, cut_off=False).unreached
+    if output.noise:  # A dying program may print anything.
+        violation = None if output.cut_off else describe_noise(case, output, output.noise)
+    elif not reading:
+        violation = describe_unknown_value(case, output, divisions.pairs) or _explain(case, output, divisions)
+        answers = divisions.agreed_answers(divisions.ends) if violation.line else {}
+    return OutputVerdict(violation, answers, unanswered, bool(reading) and not unanswered)
+
+
+def with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line]) -> RunViolation:
+    """If a witness ends in a get, add what that could have printed after the *earlier* lines of output."""
+    key, start = case.commands[witness.line].key, case.start(case.numbers.index(witness.line) + 1)
+    puts = [command.value for command in start.commands.values() if command.name == "put" and command.key == key]
+    lines = [key + b":" + value for value in dict.fromkeys([*reversed(puts), *ERRORS])] if key else []
+    right = [printable(line) for line in lines if _is_valid(start, [*earlier, (key, line)], cut_off=False)]
+    sentence = f" After the earlier answers, {_either(right)} would have been right in line {witness.line}."
+    return witness._replace(message=witness.message + sentence) if right else witness
+
+
+def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViolation:
+    """Describe an output that has only lines in the form of an answer, but no valid reading."""
+    is_small = len(case.questions) * len(output.answers) <= _MAX_SIZE
+    count = divisions.fewest_edits() if is_small and not divisions.is_well_formed else 1
+    repairs = dict(_repairs(case, output, divisions)) if is_small and count == 1 else {}
+    lines = tuple(filter(None, repairs.values()))
+    if not divisions.is_well_formed:
+        subject = f"At least {count:,} lines are" if count > 1 else "At least one line is"
+        bound = f", and the first is at or before {name_line(case, line)}" if (line := divisions.unreached) else ""
+        ending = f". If only one line is wrong, it is {_either([*repairs])}." if repairs else f"{bound}."
+        return RunViolation(Kind.FORMAT, 0, f"{subject} missing, extra or malformed{ending}", lines=lines)
+    reads = divisions.agreed_reads(divisions.ends)
+    witness = find_witness(case, reads)
+    if witness and not repairs:
+        if len(divisions.agreed_answers(divisions.ends)) == len(case.questions):
+            witness = with_single_cause(case, reads, witness)
+        return with_right_answers(case, witness, output.answers[: divisions.ends[witness.line][0] - 1])
+    message = "However the output is divided into answers, it violates a guarantee."
+    if repairs:
+        message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."
+    if witness := witness or find_witness(case, divisions.agreed_reads(divisions.natural_division())):
+        message += f" One possible division violates {witness.kind.value}: {witness.message}"
+        lines += witness.lines
+    evidence = witness.evidence if witness else ()
+    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})), evidence=evidence)
+
+
+def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator[tuple[str, int]]:
+    """Yield each single fault of the format that would explain an output, with its script line or 0.
+
+    Any wrong answer could be called a malformed line, so in a well-formed output only omissions and repetitions count.
+    """
+    lines, cut_off = output.answers, output.cut_off
+    for number, question in enumerate(case.questions[: len(divisions.ends) + 1]):
+        others = case.questions[:number] + case.questions[number + 1 :]
+        if question.key and _is_valid(replace(case, questions=others), lines, cut_off):
+            yield f"a missing answer to {name_line(case, question.line)}", question.line
+    for position, line in enumerate(lines[: divisions.furthest + 1]):
+        before, after = lines[:position], lines[position + 1 :]
+        if divisions.is_well_formed:
+            if before[-1:] == [line] and _is_valid(case, before + after, cut_off):
+                yield f"a repetition in {output.name_line(output.positions[position])}", 0
+        elif _is_valid(case, before + after, cut_off) or _is_valid(case, [*before, ANY_LINE, *after], cut_off):
+            yield output.name_line(output.positions[position]), 0
+
+
+def _is_valid(case: Case, lines: Sequence[Line], cut_off: bool) -> bool:
+    return valid_reading(case, Divisions(case, lines, cut_off)) is not None
+
+
+def _either(alternatives: Sequence[str]) -> str:
+    return " or ".join(abridged(alternatives, _MAX_LISTED, mark="one of {}"))
