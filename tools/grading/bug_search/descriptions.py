@@ -76,10 +76,8 @@ def _script(finding: Finding) -> Iterator[str]:
     width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
     yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
     for number, line in shown.items():
-        answer = "  ".join(map(printable, answers.get(number, ())))
-        if number == violation.unanswered:
-            answer = "(no answer)"
-        elif not answer and number in answers and finished:
+        answer = "  ".join(printable(b":".join(pair)) for pair in answers.get(number, {}).items())
+        if not answer and number in answers and finished:
             answer = "(empty)"
         elif len(line) > _MAX_WIDTH:
             answer = answer or f"({len(line):,} characters)"
