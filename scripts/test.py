@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Find bugs in an implementation of the nine commands, and show each in a short script.
+"""Find bugs in an implementation of the nine commands, one at a time, each in a short script.
 
     scripts/test.py --master "java Master" --build "javac *.java"
-    scripts/test.py --master "java Master" failures/*.txt          replay saved scripts
+    scripts/test.py --master "java Master" failures/crash.txt      replay a saved script
 
 docs/testing.md describes the search and the guarantees that are checked.
 """
@@ -103,7 +103,7 @@ def _run(options: argparse.Namespace) -> int:
     if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
         check_folder(options.output)
     options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
-    report = SearchReport(options.output, setup.cases, setup.settings)
+    report = SearchReport(options.output, options.replay_command)
     stopped_by, early_end = 0, ""
     with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
         runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
@@ -114,7 +114,9 @@ def _run(options: argparse.Namespace) -> int:
             stopped_by, early_end = stop.signum, "Interrupted."
         finally:
             hide_progress()
-    for line in (*_notes(runner), *workers.notes, early_end, *report.summary(options.seed, options.replay_command)):
+    if report.failures:
+        print()
+    for line in (*_notes(runner), *workers.notes, early_end, *report.summary(options.seed)):
         if line:
             print(line)
     if report.save_error:
@@ -154,8 +156,8 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     parser = make_parser(
         prog,
         "Find bugs in your implementation of the nine commands. This runs a test suite and, if that passes, random "
-        "scripts, with your environment and a copy of the current folder. It explains each failure at once, and then "
-        "shrinks it to a short script.",
+        "scripts, with your environment and a copy of the current folder. It explains the first failure at once and "
+        "shrinks it to a short script, and lists the others.",
         "daadkvs test --master daadkvs --time 5",
         more="Settings are also read from a tests.toml in the current folder, or in the --tests folder. The exit "
         "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run or tested. "

@@ -58,7 +58,7 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
     (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
-    assert re.search(rf" in \d+ tests:\n  ERR_KEY [\w ]+: \d+ tests, see {saved}\nFix .* {saved}\n\Z", output)
+    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
@@ -120,7 +120,7 @@ main(Chatty())"""
 def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
     output = search(tmp_path)
-    assert output.startswith("Wrong output format") and re.search(r"Found 1 kind of failure in \d+ tests", output)
+    assert output.startswith("Wrong output format") and re.search(r"in the trivial script and 0 of \d+ tests", output)
     (option,) = re.findall("--pattern .*", output)
     search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
     (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])
@@ -180,7 +180,9 @@ def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_hang(tmp_path: Path) -> None:
     program(tmp_path, "Plain.stabilize = lambda self: time.sleep(999)\nmain(Plain())", SCRIPT + "stabilize\n")
-    assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").count("Hang (reproduced 10 of 10") == 1
+    output = search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10")
+    assert output.count("Hang (reproduced 10 of 10") == 1
+    assert re.findall("time limit of (.*?) s", output) == ["1", "1"], "although the first run had three times as long"
     assert (tmp_path / "failures" / "hang.txt").read_text().endswith(".0\njoinServer 0\nstabilize\n")
 
 
@@ -230,14 +232,14 @@ def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Si
     code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
     moved = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
     hand_in(program(tmp_path, code, SCRIPT + moved), {"suite/two.txt": SCRIPT + "stabilize\n"})
-    argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999"]
+    argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
     with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
         process.send_signal(signum)
         rest = process.stdout.read()
     assert process.returncode == status
-    assert rest.endswith(" failures/one.txt\n") == (signum != signal.SIGKILL)
-    assert len([*tmp_path.glob("failures/one.*")]) == 4
+    assert bool(re.search(r"Fix this one first: .* failures/\S+\n\Z", rest)) == (signum != signal.SIGKILL)
+    assert len([*tmp_path.glob("failures/one.*")]) == 3
 
 
 @pytest.mark.long

@@ -89,15 +89,15 @@ def test_each_failed_test_is_explained_and_replayed_as_printed(tmp_path: Path) -
     hand_in(tmp_path / "suite", {f"{name}.txt": f"{start}put 5 k {text}\nget 5 k\n" for name, text in values.items()})
     hand_in(tmp_path, {"my store.py": FORGETFUL.replace("= words[2]", "= words[2][:9].lower()")}, executable=False)
     report = failing_run(tmp_path, "--timeout=30", "--master", shlex.join([sys.executable, "my store.py"]))
-    listed = re.findall(r" in .*, saved as (.*)\n(.*)", report)
+    listed = re.findall(r" in .*, saved as (.*)\n(.*)", report) + re.findall(r"^  (\S+\.txt): .*?: (.*)", report, re.M)
     assert sorted(path for path, _ in listed) == ["failures/long value.txt", "failures/upper.case.txt"]
-    (command,) = re.findall("^Fix this one first: (.*) failures/[a-z-]+.txt$", report, re.MULTILINE)
+    (command,) = {*re.findall("^Fix this one first: (.*) failures/[a-z-]+.txt$", report, re.MULTILINE)}
     together = failing_run(tmp_path, *shlex.split(command)[2:], *(path for path, _ in listed))
     for path, explanation in listed:
         assert explanation in together
         *_, script = argv = shlex.split(f"{command} --shrink-time=0 {shlex.quote(path)}")
         done = forking.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
-        assert (done.returncode, done.stdout.splitlines()[1]) == (1, explanation)
+        assert done.returncode == 1 and explanation in done.stdout.splitlines()[1]
         assert explanation in html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))
 
 

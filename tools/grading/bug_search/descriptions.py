@@ -6,6 +6,7 @@ from base.system.display import printable
 from tools.grading.bug_search.finding import Finding
 from tools.grading.judging.excerpts import relevant_lines
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.marking import summarize
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
@@ -22,61 +23,52 @@ _EXPECTED_FORM = (
 
 
 def describe(finding: Finding, location: str) -> Iterator[str]:
-    """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
-    violation, (case, run, _) = finding.violation, finding.trial
-    yield headline(finding, location)
-    yield explanation(finding)
+    """Yield the headline, the explanation, and remarks on the run and its shrinking. *location* ends the headline."""
+    violation, (_, run, mark) = finding.violation, finding.trial
+    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
+    yield f"{violation.headline}{frequency}{location}"
+    message = printable(violation.message, 2000)
+    yield message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # The hint names the cause.
     if run.hint not in violation.message:
         yield run.hint
-    yield from remarks(finding)
-    if violation.kind is Kind.MISSING_ERR_DEP:
-        yield "If your course accepts ERR_KEY here, add --allow-err-key."
-    yield ""
-    yield from _script(finding)
-    output = ParsedOutput(case, run.stdout)
-    if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
-        yield from _excerpt("Its output:", output.raw, violation.output_line)
-        yield ""
-        yield _EXPECTED_FORM
-        if not output.answers and not resemble_answers(case, output.raw + read_lines(run.stderr)):
-            yield STDIN_HINT
-    if violation.kind is Kind.FORMAT or violation.unanswered:
-        stderr = read_lines(run.stderr)
-        if len(stderr) > 1:  # the explanation quotes a single line
-            yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
-
-
-def headline(finding: Finding, location: str) -> str:
-    """Name the kind of failure, and say how often it was reproduced. *location* ends the line."""
-    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
-    return f"{finding.title}{frequency}{location}"
-
-
-def explanation(finding: Finding) -> str:
-    """Return the checker's message, without its guess at a cause if a taken port is known to be the cause."""
-    message = printable(finding.violation.message, 2000)
-    return message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if finding.trial.run.port_taken else message
-
-
-def remarks(finding: Finding) -> Iterator[str]:
-    """Yield the conclusions from shrinking and repeating the script."""
+    yield from (f"Also: {printable(summarize(other, run), 500)}" for other in mark.violations if other != violation)
     if finding.repetitions > 1 and not finding.reproduced:
         yield "The script failed once but passed when it was repeated, so this is probably a race condition."
     if finding.out_of_time:
         yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
+    if violation.kind is Kind.MISSING_ERR_DEP:
+        yield "If your course accepts ERR_KEY here, add --allow-err-key."
+
+
+def details(finding: Finding) -> Iterator[str]:
+    """Yield the script with the program's answers, and its raw output where that may help."""
+    violation, (case, run, _) = finding.violation, finding.trial
+    yield ""
+    yield from _script(finding)
+    output, stderr = ParsedOutput(case, run.stdout), read_lines(run.stderr)
+    if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
+        yield from _excerpt("Its output:", output.raw, violation.output_line)
+        yield ""
+        yield _EXPECTED_FORM
+        if not output.answers and not resemble_answers(case, output.raw + stderr):
+            yield STDIN_HINT
+    if violation.kind in (Kind.FORMAT, Kind.CRASH, Kind.HANG) and len(stderr) > 1:  # The message quotes one line.
+        yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
 
 
 def _script(finding: Finding) -> Iterator[str]:
     """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
-    violation, (case, run, _) = finding.violation, finding.trial
-    answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
+    violation, (case, run, mark) = finding.violation, finding.trial
+    answers = check_run(case, run).answers if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds) else {}
+    accused = {difference.line: difference.got for difference in mark.differences}  # A rerun may have measured them.
     finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds
     relevant = set(relevant_lines(case, violation))
     shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
     width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
     yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
     for number, line in shown.items():
-        answer = "  ".join(printable(b":".join(pair)) for pair in answers.get(number, {}).items())
+        printed = [b":".join(pair) for pair in answers.get(number, {}).items()] or accused.get(number, "").splitlines()
+        answer = "  ".join(map(printable, printed))
         if not answer and number in answers and finished:
             answer = "(empty)"
         elif len(line) > _MAX_WIDTH:

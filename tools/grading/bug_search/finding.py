@@ -24,18 +24,3 @@ class Finding(NamedTuple):
     def violation(self) -> RunViolation:
         """The run's violation of this kind."""
         return next(violation for violation in self.trial.mark.violations if violation.kind is self.kind)
-
-    @property
-    def title(self) -> str:
-        """The name of the failure in reports."""
-        return self.violation.headline
-
-    @property
-    def length(self) -> int:
-        """The number of lines in the script."""
-        return len(self.trial.case.script)
-
-
-def by_length(finding: Finding) -> tuple[int, str]:
-    """Sort key. The name breaks ties, because parallel tests end in any order."""
-    return finding.length, finding.trial.case.name

@@ -1,22 +1,18 @@
-"""Saving and printing each finding as soon as it is made, with a progress bar in between and a summary at the end."""
+"""Saving and printing failures: the first in full, each other one as a line, and a summary at the end."""
 
 import shlex
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
 from base.system.display import counted, listed, printable
-from control.console import signals
 from control.console.output import terminal
-from tools.grading.bug_search.descriptions import describe, explanation, headline, remarks
-from tools.grading.bug_search.finding import Finding, by_length
-from tools.grading.bug_search.replay import with_header
+from tools.cli.stopping import deferred_signals
+from tools.grading.bug_search.descriptions import describe, details
+from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.saving import save
-from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import notes_of_stderr
-from tools.grading.judging.guarantees import Kind
-from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.marking import summarize
 
 Source = Literal["trivial script", "test", "random script", "script"]
 """Where a script comes from, as the summary calls it. A plain "script" is one that is replayed."""
@@ -27,81 +23,68 @@ _BAR_WIDTH = 20
 class SearchReport:
     """The output of one search or replay."""
 
-    def __init__(self, folder: Path, tests: Sequence[Case], defaults: CaseSettings) -> None:
-        """Save failures in *folder*. The *tests* and the *defaults* have the settings that a replay needs."""
+    def __init__(self, folder: Path, replay_command: str) -> None:
+        """Save failures in *folder*. *replay_command* lacks only the path of a script."""
         self.runs: Counter[Source] = Counter()
-        self.failures: defaultdict[Kind, Counter[Source]] = defaultdict(Counter)
+        self.failures: Counter[Source] = Counter()
         self.save_error = ""  # the first one
         self._folder = folder
-        self._tests = tests
-        self._defaults = defaults
-        self._examples: dict[Kind, Finding] = {}  # the shortest so far
-        self._printed_scripts: set[tuple[bytes, ...]] = set()
-        self._crash_errors: set[str] = set()  # those that were printed
+        self._replay_command = replay_command
+        self._first: Finding | None = None  # the failure to fix first
+        self._has_others = False
 
     def add_failure(self, finding: Finding, source: Source) -> None:
-        """Count a failure. Unless it is replayed, save it under the name of its script.
+        """Count and print a failed script. Unless it is replayed, save it under its name."""
+        name = finding.trial.case.name
+        with deferred_signals():
+            self.failures[source] += 1
+            finding = finding._replace(path=name) if source == "script" else self._save(finding, name)
+            if self._first:
+                self._list(finding, finding.path or name)
+            else:
+                self._first = finding
+                _print(*describe(finding, f" in {printable(name, 500)}{_saved_as(finding)}"), *details(finding))
 
-        Hundreds of random scripts can fail, so all but the first of each kind are only counted.
-        """
-        name, is_first = finding.trial.case.name, finding.kind not in self.failures
-        self.failures[finding.kind][source] += 1
-        if source == "script":
-            self._keep_if_shortest(finding._replace(path=name))
-            _print(describe(finding, f" in {printable(name, 500)}"))
-        elif is_first or source != "random script":
-            self._print_saved(self._save(finding, name), is_first)
+    def add_shrunk(self, finding: Finding, is_first: bool) -> None:
+        """Save and print the result of shrinking. *is_first* means that it came from the first failure."""
+        with deferred_signals():
+            finding = self._save(finding)
+            if is_first and self._first:
+                _print("", *describe(finding, f" after shrinking{_saved_as(finding)}"))
+                if finding.trial.case.script != self._first.trial.case.script:
+                    _print(*details(finding))
+                self._first = finding
+            else:
+                self._list(finding, f"{finding.path or finding.trial.case.name} (after shrinking)")
 
-    def add_shrunk(self, finding: Finding) -> None:
-        """Save the result of shrinking under the name of its kind. Print its script, unless that was shown before."""
-        finding = self._save(finding)
-        if finding.trial.case.script in self._printed_scripts:
-            _print([headline(finding, _saved_as(finding)), *remarks(finding)])
-        else:
-            _print(describe(finding, f" after shrinking{_saved_as(finding)}"))
-
-    def summary(self, seed: int, replay_command: str) -> Iterator[str]:
-        """Yield a line for each kind of failure, and the command that replays the shortest script."""
-        examples = sorted(self._examples.values(), key=by_length)
-        found = f"{counted(len(examples), 'kind')} of failure" if examples else "no violation"
-        scope = f" in {_counted_sources(self.runs)}" if self.runs else ""
+    def summary(self, seed: int) -> Iterator[str]:
+        """Yield how many scripts have failed, and the command that replays the first one."""
+        counts = {source: counted(number, source) for source, number in self.runs.items()}
+        if self.failures:
+            counts = {source: f"{self.failures[source]} of {total}" for source, total in counts.items()}
+        scripts = listed(["the trivial script"] * self.failures["trivial script"] + [*counts.values()])
         seed_note = f" (--seed {seed})" if self.runs["random script"] else ""
-        yield f"Found {found}{scope}{seed_note}{':' if examples else '.'}"
-        for example in examples:
-            reference = f", see {printable(example.path, 500)}" if example.path else ""
-            yield f"  {example.title}: {_counted_sources(self.failures[example.kind])}{reference}"
-        if paths := [example.path for example in examples if example.path]:
-            yield f"Fix this one first: {replay_command} {printable(shlex.quote(paths[0]), 500)}"
+        yield f"Found {'failures' if self.failures else 'no violation'}{scripts and ' in '}{scripts}{seed_note}."
+        yield from self._advice()
 
-    def _print_saved(self, finding: Finding, is_first: bool) -> None:
-        """Explain a failure. Show only the first script of each kind, and quote each error of a crash only once."""
-        location = f" in {printable(finding.trial.case.name, 500)}{_saved_as(finding)}"
-        error = " ".join(notes_of_stderr(finding.trial.run))
-        if is_first:
-            self._printed_scripts.add(finding.trial.case.script)
-            _print(describe(finding, location))
-        elif finding.kind is Kind.CRASH and error in self._crash_errors:
-            _print([headline(finding, location)])
-        else:
-            _print([headline(finding, location), explanation(finding)])
-        if finding.kind is Kind.CRASH:
-            self._crash_errors.add(error)
+    def _list(self, finding: Finding, name: str) -> None:
+        """Print the line of a failure other than the first."""
+        if not self._has_others:
+            self._has_others = True
+            _print("", *self._advice(), "Other failures:")
+        _print(f"  {printable(name, 500)}: {printable(summarize(finding.violation, finding.trial.run), 500)}")
+
+    def _advice(self) -> Iterator[str]:
+        if self._first and self._first.path:
+            yield f"Fix this one first: {self._replay_command} {printable(shlex.quote(self._first.path), 500)}"
 
     def _save(self, finding: Finding, name: str = "") -> Finding:
-        """Return the finding with the line numbers of its file, and with that file's path if it could be written."""
-        signals.block()
+        """Return the finding with the path of its file, if that could be written."""
         try:
-            finding = with_header(finding, self._tests, self._defaults)
-            finding = finding._replace(path=str(save(finding, self._folder, name)))
+            return finding._replace(path=str(save(finding, self._folder, name)))
         except OSError as error:
             self.save_error = self.save_error or f"{error.filename or self._folder}: {error.strerror}"
-        finally:
-            self._keep_if_shortest(finding)
-            signals.unblock()
-        return finding
-
-    def _keep_if_shortest(self, finding: Finding) -> None:
-        self._examples[finding.kind] = min(finding, self._examples.get(finding.kind, finding), key=by_length)
+            return finding
 
 
 def show_progress(share: float, activity: str) -> None:
@@ -121,14 +104,10 @@ def _draw(text: str) -> None:
         terminal.draw(2, terminal.ERASE_LINE + text)
 
 
-def _print(lines: Iterable[str]) -> None:
+def _print(*lines: str) -> None:
     hide_progress()
-    print("\n".join(lines), end="\n\n", flush=True)
+    print(*lines, sep="\n", flush=True)
 
 
 def _saved_as(finding: Finding) -> str:
-    return f", saved as {printable(finding.path, 500)}" if finding.path else ""
-
-
-def _counted_sources(counts: Counter[Source]) -> str:
-    return listed(counted(number, source) for source, number in counts.items())
+    return f", saved as {printable(finding.path, 500)}" if finding.path not in ("", finding.trial.case.name) else ""

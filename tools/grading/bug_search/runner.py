@@ -80,10 +80,10 @@ class TrialRunner:
         for trial in late:
             yield trial if self._hangs else self._repeat_with_more_time(trial)
 
-    def explain(self, trial: Trial) -> Trial:
-        """Return a failed trial with what reruns on the start of its script have found."""
+    def explain(self, trial: Trial, seconds: float) -> Trial:
+        """Return a failed trial with what reruns on the start of its script have found within this time."""
         result = CaseResult(trial.case, 1, (trial.mark,), 0, runs=(trial.run,))
-        (result,) = Reruns(self._program, [result], Limits()).run(self._workers)
+        (result,) = Reruns(self._program, [result], Limits(), seconds).run(self._workers)
         return trial._replace(mark=result.shown)
 
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
@@ -114,7 +114,8 @@ class TrialRunner:
                 )
             if run.ending == "ended":
                 self._slowest = max(self._slowest, run.seconds)
-            trial = evaluate(cases[job.token].with_pattern(self.pattern), run)
+            case = cases[job.token].with_pattern(self.pattern)
+            trial = evaluate(case, run._replace(time_limit=min(run.time_limit, case.settings.timeout)))
             if run.left and not {Kind.CRASH, Kind.HANG}.intersection(trial.kinds):  # These report it themselves.
                 self.left_processes = True
             yield trial

@@ -18,7 +18,7 @@ def check_folder(folder: Path) -> None:
 
 
 def save(finding: Finding, folder: Path, name: str = "") -> Path:
-    """Save a script with its expected output if any, what was printed, and a page. Return its path. Raises OSError.
+    """Save a script with a page, and its expected output and logs if any. Return its path. Raises OSError.
 
     The files get the *name*, or else the name of the finding's kind. A number is added if another script has that name.
     """
@@ -28,14 +28,14 @@ def save(finding: Finding, folder: Path, name: str = "") -> Path:
     folder.mkdir(parents=True, exist_ok=True)
     stem = name or re.sub("[ _]", "-", finding.kind.value.lower())
     expected_path, script_path, stdout_path, stderr_path, page_path = _free_paths(folder, stem, script, expected)
-    if expected is None:
-        expected_path.unlink(missing_ok=True)  # left over from a script that was deleted
-    else:
-        write_own(expected_path, expected)  # first, so that a script never lacks its expected output
-    write_own(script_path, script)
-    write_own(stdout_path, run.stdout)
-    write_own(stderr_path, run.full_stderr)
-    title = ", ".join(finding._replace(kind=kind).title for kind in finding.trial.kinds)
+    # In this order, a script never lacks its expected output.
+    files = {expected_path: expected, script_path: script, stdout_path: run.stdout, stderr_path: run.full_stderr}
+    for path, data in files.items():
+        if data:
+            write_own(path, data)
+        else:
+            path.unlink(missing_ok=True)  # left over from an earlier search
+    title = ", ".join(violation.headline for violation in mark.violations)
     write_own(page_path, failure_page(title, case, mark).encode())  # last, because its diagram takes a moment
     return script_path
 

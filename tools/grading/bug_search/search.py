@@ -1,17 +1,21 @@
 """Searching for one short, reproducible script for each kind of failure that a program has.
 
-Every failure goes to the report at once. Afterwards, the shortest failing script of each kind is shrunk. Shrinking
-drifts towards scripts that fail only sometimes, so a step is accepted only if the script fails several times in a row.
+Failures go to the report in the order of the tests. The first is shrunk at once, and the first of each other kind
+after the tests. Shrinking drifts towards scripts that fail only sometimes, so a step is accepted only if the script
+fails several times in a row.
 """
 
 import time
-from collections.abc import Iterator, Sequence
+from bisect import insort
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import islice
 
 from base.system.display import printable
 from tools.grading.bug_search.descriptions import STDIN_HINT
-from tools.grading.bug_search.finding import Finding, by_length
+from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.portable import Commands
+from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
@@ -23,6 +27,7 @@ from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
+from tools.grading.results.scoring import RERUN_SECONDS
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10
@@ -61,8 +66,10 @@ class BugSearch:
         self._settings = settings
         self._shrink_seconds = shrink_seconds
         self._report = report
-        self._to_shrink: dict[Kind, Finding] = {}  # the shortest failure of each kind that wasn't shrunk yet
-        self._shrunk: set[Kind] = set()
+        self._tests: Sequence[Case] = ()
+        self._rerun_seconds = RERUN_SECONDS  # what is left; shrinking a script renews it
+        self._kinds: set[Kind] = set()  # of all failures so far
+        self._to_shrink: list[Finding] = []
         self._reformatted: list[Trial] = []  # the runs from which the runner's pattern was derived
 
     def run_trivial_script(self) -> bool:
@@ -75,50 +82,89 @@ class BugSearch:
         return _FATAL.isdisjoint(trial.kinds)
 
     def run_suite(self, cases: Sequence[Case]) -> None:
-        """Run all tests, and then shrink their failures. Tests with few stabilizes go first, as they end sooner."""
-        cases = sorted(cases, key=lambda case: sum(command.name == "stabilize" for command in case.commands.values()))
+        """Run all tests, and shrink their failures."""
+        self._tests = cases
         for start in range(0, len(cases), self._runner.jobs):
             show_progress(start / len(cases), f"test {start + 1} of {len(cases)}")
-            for trial in self._runner.run(cases[start : start + self._runner.jobs]):
-                self._report.runs["test"] += 1
-                self._record(self._adopt_pattern(trial, "test"), "test")
+            self._run_batch(cases[start : start + self._runner.jobs], "test")
         self._shrink_new_kinds()
 
     def run_random(self, scripts: Iterator[Commands], seconds: float) -> None:
-        """Run scripts for this long, not counting the time for shrinking."""
+        """Run scripts for this long, not counting the time for reruns and shrinking."""
         cases = filter(None, (_case_of("random-script", script, self._settings) for script in scripts))
         elapsed = 0.0
         while elapsed < seconds and (batch := [*islice(cases, self._runner.jobs)]):
             show_progress(elapsed / seconds, f"random script {self._report.runs['random script'] + 1}")
-            started = time.monotonic()
-            for trial in self._runner.run(batch):
-                self._report.runs["random script"] += 1
-                self._record(trial, "random script")
-            elapsed += time.monotonic() - started
+            elapsed += self._run_batch(batch, "random script")
             self._shrink_new_kinds()
 
     def replay(self, cases: Sequence[Case]) -> None:
-        """Repeat each script as it is, and report its failures. Raises CannotRunError."""
+        """Repeat each script as it is, and report its first failure. Raises CannotRunError."""
         for case in cases:
             trials = self._repeat(case)
             self._check_start(trials[0])
             self._report.runs["script"] += 1
             trials = [self._adopt_pattern(trial, "script") for trial in trials]
-            for kind in dict.fromkeys(kind for trial in trials for kind in trial.kinds):
-                if finding := _tally(trials, kind):
-                    self._report.add_failure(finding, "script")
+            if kinds := [kind for trial in trials for kind in trial.kinds]:
+                self._add_failure(_tally(trials, kinds[0]), "script")
+
+    def _run_batch(self, cases: Sequence[Case], source: Source) -> float:
+        """Run scripts in parallel, and then record them in their own order. Return how long they ran."""
+        names, started = [case.name for case in cases], time.monotonic()
+        trials: list[Trial] = []
+        try:
+            for trial in self._runner.run(cases):
+                self._report.runs[source] += 1
+                insort(trials, trial, key=lambda trial: names.index(trial.case.name))
+            seconds = time.monotonic() - started
+            while trials:
+                self._record(self._adopt_pattern(trials.pop(0), source), source)
+        finally:  # After a signal or an error, nothing more may run.
+            for trial in (trial for trial in trials if trial.kinds):
+                self._report.add_failure(self._with_header(Finding(trial.kinds[0], trial)), source)
+        return seconds
 
     def _run_alone(self, script: Sequence[bytes]) -> Trial:
         (trial,) = self._runner.run([make_case("trivial-script", script, self._settings)])
         return trial
 
     def _record(self, trial: Trial, source: Source) -> None:
-        """Report the failures of a run, and keep it for shrinking if it is the shortest of its kind."""
-        for kind in trial.kinds:
-            finding = Finding(kind, trial)
-            self._report.add_failure(finding, source)
-            if kind not in self._shrunk:
-                self._to_shrink[kind] = min(self._to_shrink.get(kind, finding), finding, key=by_length)
+        """Report a run if it failed. Shrink the first failure now, and keep the first of each other kind for later."""
+        if not trial.kinds:
+            return
+        is_first, new = (
+            not self._report.failures,
+            [Finding(kind, trial) for kind in trial.kinds if kind not in self._kinds],
+        )
+        self._kinds.update(trial.kinds)
+        if new or source != "random script":
+            self._add_failure(Finding(trial.kinds[0], trial), source)
+        else:  # Hundreds of them can fail.
+            self._report.failures[source] += 1
+        if is_first and (source != "trivial script" or _FATAL.isdisjoint(trial.kinds)):
+            self._shrink(new.pop(0), is_first=True)
+        self._to_shrink += new
+
+    def _add_failure(self, finding: Finding, source: Source) -> None:
+        self._explain(
+            finding if source == "script" else self._with_header(finding),
+            partial(self._report.add_failure, source=source),
+        )
+
+    def _with_header(self, finding: Finding) -> Finding:
+        return with_header(finding, self._tests, self._settings)
+
+    def _explain(self, finding: Finding, report: Callable[[Finding], None]) -> None:
+        """Report a finding with what its reruns show, which may be another kind, or after a signal without that."""
+        started = time.monotonic()
+        try:
+            trial = self._runner.explain(finding.trial, self._rerun_seconds)
+            finding = finding._replace(
+                trial=trial, kind=finding.kind if finding.kind in trial.kinds else trial.kinds[0]
+            )
+            self._rerun_seconds -= time.monotonic() - started
+        finally:
+            report(finding)
 
     def _check_start(self, trial: Trial, is_trivial: bool = False) -> None:
         """Raise CannotRunError if a run failed without any answer, and the script is not the cause.
@@ -152,57 +198,62 @@ class BugSearch:
             if any(sample.mark.correct for sample in rechecked) and not any(map(_is_misread, rechecked)):
                 self._runner.pattern = pattern
                 if not self._reformatted:
-                    self._report.add_failure(Finding(Kind.FORMAT, trial), source)
+                    self._add_failure(Finding(Kind.FORMAT, trial), source)
                 self._reformatted = samples
                 return rechecked[-1]
         return trial
 
     def _shrink_new_kinds(self) -> None:
-        for finding in sorted(self._to_shrink.values(), key=by_length):
-            self._shrunk.add(finding.kind)
-            self._shrink(finding)
-        self._to_shrink.clear()
+        while self._to_shrink:
+            self._shrink(self._to_shrink.pop(0))
 
-    def _shrink(self, original: Finding) -> None:
+    def _shrink(self, original: Finding, is_first: bool = False) -> None:
         """Shrink a failing script, measure how reliably the result fails, and report it, even after a signal."""
-        kind, case, violation = original.kind, original.trial.case, original.violation
+        case, violation = original.trial.case, original.violation
         best, out_of_time, started = original, False, time.monotonic()
+        report = partial(self._report.add_shrunk, is_first=is_first)
 
         def fails(script: Commands) -> bool:
             nonlocal best
             elapsed = time.monotonic() - started
             if elapsed >= self._shrink_seconds:
                 raise _OutOfTimeError
-            show_progress(elapsed / self._shrink_seconds, f"shrinking, {best.length} lines")
+            show_progress(elapsed / self._shrink_seconds, f"shrinking, {len(best.trial.case.script)} lines")
             candidate = _case_of(case.name, script, case.settings)
-            if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
+            if candidate is None or not (finding := self._fails_repeatedly(candidate, best.kind)):
                 return False
-            if kind in (Kind.HANG, Kind.CRASH) and violation.unanswered and not finding.violation.unanswered:
+            if violation.unanswered and not finding.violation.unanswered:
                 return False  # only a missing answer shows that the program fails before the end of its input
             best = finding
             return True
 
         try:
-            if kind is not Kind.UNEXPECTED or case.expected_output is None:  # An expected output fits only its script.
-                script, last = tuple(case.commands.values()), max(violation.at_fault, default=0)
+            if best.kind is not Kind.UNEXPECTED or case.expected_output is None:  # That fits only its own script.
+                script, last = tuple(case.commands.values()), max([violation.unanswered, *violation.at_fault])
                 prefix = tuple(command for line, command in case.commands.items() if line <= last)
                 try:
                     shrink(prefix if 0 < len(prefix) < len(script) and fails(prefix) else script, fails)
                 except _OutOfTimeError:
                     out_of_time = True
             trials = self._repeat(best.trial.case)
-            unconfirmed = original._replace(repetitions=len(trials) if best is original else 0)
-            best = (_tally(trials, kind) or unconfirmed)._replace(out_of_time=out_of_time)
-        finally:
-            if best is not original:
-                self._report.add_shrunk(best)
+        except BaseException:
+            if best is not original and best.kind is not Kind.HANG:  # A brief run proves no hang.
+                report(self._with_header(best))
+            raise
+        unconfirmed = original._replace(repetitions=len(trials) if best is original else 0)
+        best = _tally(trials, best.kind) if any(best.kind in trial.kinds for trial in trials) else unconfirmed
+        self._rerun_seconds = RERUN_SECONDS
+        self._explain(self._with_header(best._replace(out_of_time=out_of_time)), report)
 
     def _fails_repeatedly(self, case: Case, kind: Kind) -> Finding | None:
+        trials: list[Trial] = []
         for runs in (1, _FAILURES_IN_A_ROW - 1):  # most candidates pass, so start with a single run
-            finding = _tally(self._runner.run_briefly([case] * runs), kind)
-            if finding is None or finding.reproduced < runs:
+            trials += self._runner.run_briefly([case] * runs)
+            if kind is Kind.UNCLEAR:  # A shorter script may show which of the possible faults it is.
+                kind = next((found for found in trials[0].kinds if found not in (Kind.CRASH, Kind.HANG)), kind)
+            if not all(kind in trial.kinds for trial in trials):
                 return None
-        return finding and finding._replace(reproduced=_FAILURES_IN_A_ROW, repetitions=_FAILURES_IN_A_ROW)
+        return _tally(trials, kind)
 
     def _repeat(self, case: Case) -> list[Trial]:
         """Run a script ten times, or as often as the time for shrinking allows."""
@@ -222,10 +273,10 @@ def _case_of(name: str, script: Commands, settings: CaseSettings) -> Case | None
         return None
 
 
-def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
-    """Return the first failure of this kind, with the number of trials that have one."""
+def _tally(trials: Sequence[Trial], kind: Kind) -> Finding:
+    """Return the first failure of this kind, which must exist, with the number of trials that have one."""
     failures = [trial for trial in trials if kind in trial.kinds]
-    return Finding(kind, failures[0], len(failures), len(trials)) if failures else None
+    return Finding(kind, failures[0], len(failures), len(trials))
 
 
 def _has_failed(trial: Trial) -> bool:

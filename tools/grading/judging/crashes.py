@@ -101,7 +101,7 @@ def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
     elif has_crashed(result, answers_missing):
         when = "before it had printed every answer" if answers_missing else "without any output"
         notes.append(f"It exited with status {result.status} {when}.")
-    return [*notes, leftover_note(result.left)] if result.left else notes
+    return [*notes, _leftover_note(result.left)] if result.left else notes
 
 
 def _signal_note(number: int) -> str:
@@ -109,7 +109,7 @@ def _signal_note(number: int) -> str:
     return f"It was killed by signal {number} ({meaning.lower()})."
 
 
-def leftover_note(count: int) -> str:
+def _leftover_note(count: int) -> str:
     """Say that a program exited before this many of its processes."""
     if count == 1:
         return "It left 1 process running, which was killed."

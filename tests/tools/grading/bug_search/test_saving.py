@@ -12,9 +12,9 @@ from tools.grading.judging.suite import make_case
 from tools.grading.running.program import RunResult
 
 
-def finding(key: bytes) -> Finding:
+def finding(key: bytes, stderr: bytes = b"") -> Finding:
     case = make_case("test", [b"joinServer 0", b"joinClient 5 0", b"get 5 " + key], CaseSettings(check="guarantees"))
-    trial = evaluate(case, RunResult(key + b":ERR_DEP\n", b"", "ended"))
+    trial = evaluate(case, RunResult(key + b":ERR_DEP\n", stderr, "ended"))
     return Finding(trial.kinds[0], trial)
 
 
@@ -31,3 +31,11 @@ def test_edited_file_keeps_its_name_and_its_neighbours(tmp_path: Path, suffix: s
     before = {path: path.read_bytes() for path in tmp_path.glob("availability.*")}
     assert save(finding(b"x"), tmp_path) == tmp_path / "availability-2.txt"
     assert {path: path.read_bytes() for path in tmp_path.glob("availability.*")} == before
+
+
+def test_empty_log_is_not_saved(tmp_path: Path) -> None:
+    """Nor does the log of an earlier run remain."""
+    save(finding(b"x", stderr=b"starting\n"), tmp_path)
+    assert (tmp_path / "availability.stderr.log").read_bytes() == b"starting\n"
+    save(finding(b"x"), tmp_path)
+    assert [path.name for path in tmp_path.glob("*.log")] == ["availability.stdout.log"]

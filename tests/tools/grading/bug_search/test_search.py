@@ -1,8 +1,11 @@
 """The search and its reports, on small real programs."""
 
+import os
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
@@ -10,12 +13,12 @@ import pytest
 from submissions import variants
 
 from base.system.process_table import HAS_PROC
+from control.console.signals import Stop
 from tools.grading.bug_search.report import SearchReport
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
-from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
 from tools.grading.random_scripts import random_scripts
@@ -39,7 +42,7 @@ CORRECT = f"{sys.executable} -S {variants.__file__} Plain"
 
 @pytest.fixture
 def report(tmp_path: Path) -> SearchReport:
-    return SearchReport(tmp_path / "failures", [], SETTINGS)
+    return SearchReport(tmp_path / "failures", "replay")
 
 
 @contextmanager
@@ -65,7 +68,7 @@ def test_random_scripts_have_their_own_time(report: SearchReport) -> None:
 def test_only_the_first_random_failure_of_a_kind_is_saved(report: SearchReport, tmp_path: Path) -> None:
     with searching(report, "kill -9 $$", shrink_seconds=0) as search:
         search.run_random(islice(random_scripts(0), 3), 600)
-    assert report.failures == {Kind.CRASH: {"random script": 3}}
+    assert report.failures == {"random script": 3}
     assert {path.name for path in tmp_path.glob("failures/*.txt")} == {"random-script.txt", "crash.txt"}
 
 
@@ -77,20 +80,116 @@ def test_shrinking_runs_out_of_time(report: SearchReport, capsys: pytest.Capture
     assert printed.count("  stabilize\n") == 1, "an unchanged script is not shown again"
 
 
-def test_failure_is_saved_while_an_earlier_test_still_runs(report: SearchReport, tmp_path: Path) -> None:
-    shell = 'grep -q stabilize && kill -9 $$; until test -e "$1/failures/quick.txt"; do sleep 0.01; done'
+def test_first_failure_is_that_of_the_earliest_test(
+    report: SearchReport, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The second test ends first."""
+    shell = """
+        if grep -q stabilize; then echo $$ > "$1/new" && mv "$1/new" "$1/pid"; kill -9 $$; fi
+        until test -e "$1/pid" && ! kill -0 "$(cat "$1/pid")" 2> /dev/null; do sleep 0.01; done
+        kill -9 $$"""
     with searching(report, shell, str(tmp_path), shrink_seconds=0, jobs=2) as search:
         search.run_suite([case("slow", "joinServer 0"), case("quick", "joinServer 0; stabilize")])
-    assert report.failures == {Kind.CRASH: {"test": 1}}
+    assert capsys.readouterr().out.startswith("Crash in slow, ")
 
 
-def test_each_error_of_a_crash_is_quoted_once(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
-    cases = [case(name, f"joinServer {server}") for name, server in (("a", 0), ("b", 0), ("c", 1), ("d", 1))]
-    with searching(report, 'echo "Error in $(cat)" >&2; kill -9 $$', shrink_seconds=0) as search:
-        search.run_suite(cases)
+@contextmanager
+def stopped_by_program() -> Iterator[str]:
+    """Yield a shell command with which the program stops the search, as Ctrl-C would, and then hangs."""
+
+    def stop(signum: int, _: object) -> None:
+        raise Stop(signum)
+
+    previous = signal.signal(signal.SIGUSR1, stop)
+    with pytest.raises(Stop):
+        yield f"{{ kill -USR1 {os.getpid()}; exec sleep 600; }}"
+    signal.signal(signal.SIGUSR1, previous)
+
+
+@pytest.mark.long
+def test_signal_loses_no_failure_that_waits_for_other_tests(report: SearchReport, tmp_path: Path) -> None:
+    """The third test hangs. Its second attempt, which stops the search, starts when the others have ended."""
+    scripts = {"passes": "joinServer 0", "fails": "joinServer 0; stabilize", "hangs": "joinServer 1"}
+    cases = [case(name, script) for name, script in scripts.items()]
+    cases[2] = replace(cases[2], settings=replace(SETTINGS, timeout=0.5))
+    with stopped_by_program() as stop:
+        shell = f'case $(cat) in *stabilize) exit 1 ;; *1) mkdir "$1/ran" || {stop}; exec sleep 600 ;; esac'
+        with searching(report, shell, str(tmp_path), jobs=3) as search:
+            search.run_suite(cases)
+    assert [path.name for path in tmp_path.glob("failures/*.txt")] == ["fails.txt"]
+
+
+def test_signal_during_the_reruns_loses_no_failure(report: SearchReport, tmp_path: Path) -> None:
+    with stopped_by_program() as stop, searching(report, f"grep -q stabilize && exit 1; {stop}") as search:
+        search.run_suite([case("test", "joinServer 0; stabilize")])
+    assert [path.name for path in tmp_path.glob("failures/*.txt")] == ["test.txt"]
+
+
+@pytest.mark.long
+def test_signal_discards_a_shrunk_hang_that_had_only_brief_runs(report: SearchReport, tmp_path: Path) -> None:
+    """The signal comes when the script has lost a server, and is about to lose its stabilize."""
+    script = replace(case("test", "joinServer 0; joinServer 1; stabilize"), settings=replace(SETTINGS, timeout=0.5))
+    with stopped_by_program() as stop:
+        shell = f"case $(cat) in *stabilize) exec sleep 600 ;; 'joinServer 0') {stop} ;; esac"
+        with searching(report, shell, jobs=2) as search:
+            search.run_suite([script])
+    assert [path.name for path in tmp_path.glob("failures/*.txt")] == ["test.txt"]
+
+
+@pytest.mark.long
+def test_one_bug_at_a_time(report: SearchReport, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """The second script has a wrong answer before its crash."""
+    shell = """
+        while read name first second; do case $name in
+            get) echo "$second:ERR_DEP" ;;
+            killServer) echo "Error: no $first" >&2; exit 1 ;;
+        esac; done"""
+    scripts = {
+        "a": "joinServer 0; joinServer 1; joinClient 5 1; killServer 0; get 5 long",
+        "b": "joinServer 0; joinServer 2; joinClient 5 0; get 5 x; killServer 2; get 5 x",
+        "c": "joinServer 0",
+        "d": "joinServer 0; joinServer 3; joinClient 5 0; killServer 3; get 5 x",
+    }
+    with searching(report, shell) as search:
+        search.run_suite([case(name, script) for name, script in scripts.items()])
+    printed = "\n".join([capsys.readouterr().out, *report.summary(0)]).replace(f"{tmp_path}/failures/", "")
+    first, script, shrunk, short_script, others, summary = (part.splitlines() for part in printed.split("\n\n"))
+    assert first[0] == "Crash in a, saved as a.txt" and "With line 4 (killServer 0) added" in first[1]
+    assert [line for line in script if line.startswith(">")] == [">  4  killServer 0"]
+    assert shrunk[0].endswith("after shrinking, saved as crash.txt") and "added as the last command" in shrunk[1]
+    assert short_script != script and any("killServer" in line for line in short_script)
+    starts = [
+        "Fix this one first: replay crash.txt",
+        "Other failures:",
+        "  b.txt: Availability violated: Client 5 got ERR_DEP for x in line 4",
+        "  d.txt: Crash: Error: no 3",
+        "  availability.txt (after shrinking): Availability violated: Client 5 got ERR_DEP for x in line 3",
+    ]
+    assert [line[: len(start)] for line, start in zip(others, starts, strict=True)] == starts
+    assert summary == ["Found failures in 3 of 4 tests.", starts[0]]
+
+
+@pytest.mark.long
+def test_debug_line_is_not_listed_as_a_wrong_answer(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
+    """The program prints each put, which looks like the store of a server that is cut off."""
+    script = "joinServer 0; joinServer 1; breakConnection 0 1; joinClient 5 0; put 5 x v1; printStore 1"
+    with searching(report, r"sed -n 's/^put . \(.*\) /\1:/p'", shrink_seconds=0) as search:
+        search.run_suite([case("a", script), case("b", script)])
     printed = capsys.readouterr().out
-    assert [printed.count(f"Error in joinServer {server}") for server in (0, 1)] == [1, 1]
-    assert all(f"Crash in {one.name}, saved as" in printed for one in cases)
+    assert "b.txt: Wrong output format: With line 5 (put 5 x v1) added" in printed
+    assert "violated" not in printed and "printStore 1\n" in printed
+
+
+def test_failures_are_listed_if_they_cannot_be_saved(
+    report: SearchReport, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "failures").touch()
+    with searching(report, "sed -n 's/^get 5 x/x:ERR_DEP/p'; kill -9 $$", shrink_seconds=0) as search:
+        search.run_suite([case(name, "joinServer 0; joinClient 5 0; get 5 x") for name in "ab"])
+    printed = "\n".join([capsys.readouterr().out, *report.summary(0)])
+    assert printed.startswith("Availability violated in a\n") and "\nAlso: Crash: " in printed
+    assert "\n  b: Availability" in printed and "\n  a (after shrinking): Crash" in printed
+    assert "Fix this" not in printed and report.save_error == f"{tmp_path / 'failures'}: File exists"
 
 
 @pytest.mark.long
@@ -102,10 +201,13 @@ def test_program_that_refuses_to_start(report: SearchReport, shell: str) -> None
         search.run_trivial_script()
 
 
-def test_error_status_after_answers_is_a_format_problem(report: SearchReport) -> None:
+def test_error_status_after_answers_is_a_format_problem(
+    report: SearchReport, capsys: pytest.CaptureFixture[str]
+) -> None:
     with searching(report, f"{CORRECT} | sed 's/^/> /'; exit 1") as search:
         assert search.run_trivial_script()
-    assert [*report.failures] == [Kind.FORMAT]
+    assert capsys.readouterr().out.startswith("Wrong output format")
+    assert next(report.summary(0)) == "Found failures in the trivial script."
 
 
 def test_no_pattern_that_leaves_answers_wrong(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
@@ -148,6 +250,6 @@ def test_replay_tells_a_crash_at_the_end_from_a_failed_start(report: SearchRepor
     cases = [case("saved", "joinServer 0")]
     with searching(report, f"{CORRECT}; kill -9 $$", shrink_seconds=0) as search:
         search.replay(cases)
-    assert [*report.failures] == [Kind.CRASH]
+    assert report.failures == {"script": 1}
     with searching(report, "kill -9 $$", shrink_seconds=0) as search, pytest.raises(CannotRunError):
         search.replay(cases)
