@@ -112,13 +112,13 @@ MUTANTS = [
         ),
     ),
     Mutant(
-        "one of two equally good readings is stated as a fact",
-        "tools/grading/judging/fewest_faults.py",
-        "if len({step.source for step in section}) == len(section):",
-        "if True:",
+        "a violation is stated as a fact although an omission explains it",
+        "tools/grading/judging/output_faults.py",
+        "if witness and not repairs:",
+        "if witness:",
         fails(
-            "tools/grading/judging/test_readings.py::test_equally_good_readings_are_a_tie[guarantees]",
-            "ValueError: too many values to unpack",
+            "tools/grading/judging/test_output_faults.py::test_both_possibilities_are_named[omitted]",
+            "assert (tie.kind,",
         ),
     ),
 ]

@@ -63,6 +63,13 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_fault_is_located_in_the_time_that_is_left(tests: Path, tmp_path: Path) -> None:
+    (one,) = gradescope(tests, hand_in(tmp_path / "ann", {"master": "#!/bin/sh\nsed -n 's/^[pg].*/a:b/p'\n"}))["tests"]
+    assert "With line 3 (put 5 a b) added as the last command, it also printed 'a:b'." in one["output"]
+    assert "shortened" not in one["output"]
+
+
+@pytest.mark.long
 def test_links_to_special_files(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"two.txt": SCRIPT})
     ann = link_to(special_files(tmp_path / "special"), hand_in(tmp_path / "ann", {"master": USES_LINKS}))

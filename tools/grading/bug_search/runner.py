@@ -9,7 +9,7 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
-from tools.grading.results.scoring import CaseResult, Reruns, input_of
+from tools.grading.results.scoring import RERUN_SECONDS, CaseResult, input_of, rerun
 from tools.grading.running.grader_failures import GraderError, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -82,9 +82,9 @@ class TrialRunner:
 
     def explain(self, trial: Trial) -> Trial:
         """Return a failed trial with what reruns on the start of its script have found."""
-        result = CaseResult(trial.case, 1, (trial.mark,), 0, runs=(trial.run,))
-        (result,) = Reruns(self._program, [result], Limits()).run(self._workers)
-        return trial._replace(mark=result.shown)
+        results = [CaseResult(trial.case, 1, (trial.mark,), 0, failed_runs={trial.mark: trial.run})]
+        rerun(self._program, results, self._workers, Limits(), RERUN_SECONDS)
+        return trial._replace(mark=results[0].shown)
 
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
         """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""

@@ -26,7 +26,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.results.attention import concerns
 from tools.grading.results.reporters import failure_details, summary
-from tools.grading.results.scoring import RERUN_SECONDS, CaseResult, Grader, Reruns
+from tools.grading.results.scoring import RERUN_SECONDS, CaseResult, Grader, rerun
 from tools.grading.running.grader_failures import GraderError, diagnose
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
@@ -87,13 +87,9 @@ def main(source: Path, root: Path, started: float) -> int:
                     for progress in run_tests(cases, run, lambda: deadline - time.monotonic()):
                         finished[progress.result.number] = progress
                         _save(results, submission, cases, finished)
-                    seconds = min(
-                        RERUN_SECONDS, (deadline - time.monotonic()) / 2
-                    )  # They must end before the deadline.
-                    for result in Reruns(submission, (one.result for one in finished.values()), limits, seconds).run(
-                        workers
-                    ):
-                        finished[result.number] = CaseProgress(result, is_final=True)
+                    tests = [progress.result for progress in finished.values()]
+                    rerun(submission, tests, workers, limits, min(RERUN_SECONDS, (deadline - time.monotonic()) / 2))
+                    finished = {test.number: CaseProgress(test, is_final=True) for test in tests}
             during_cleanup.enter_context(_time_limit(max(deadline - time.monotonic(), _CLEANUP_SECONDS)))
     except Exception as error:
         submission = submission.ungraded(diagnose(error))
@@ -111,7 +107,7 @@ def main(source: Path, root: Path, started: float) -> int:
 
 def _run(submission: Submission, workers: Workers, limits: Limits, case: Case) -> CaseResult:
     """Run one test. Raises GraderError."""
-    ((_, result),) = Grader([case], workers, limits).grade([submission], reruns=False)
+    ((_, result),) = Grader([case], workers, limits).grade([submission], rerun_seconds=0)
     if isinstance(result, str):
         raise GraderError(result)
     return result

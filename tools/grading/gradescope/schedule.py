@@ -56,8 +56,10 @@ def run_tests(
     def progress(test: int) -> CaseProgress:
         marks = tuple(mark for result in results[test] for mark in result.marks)
         seconds = round(sum(result.seconds for result in results[test]), 3)
-        runs = tuple(run for result in results[test] for run in result.runs)
-        return CaseProgress(CaseResult(cases[test], test + 1, marks, seconds, runs=runs), test not in dict(to_repeat))
+        failed = {mark: run for result in results[test] for mark, run in result.failed_runs.items()}
+        return CaseProgress(
+            CaseResult(cases[test], test + 1, marks, seconds, True, failed), test not in dict(to_repeat)
+        )
 
     for test, case in enumerate(cases):
         for index in range(case.settings.runs):

@@ -117,7 +117,8 @@ class Divisions:
         answers = {
             line: self.answer(line, starts[0], stops[0])
             for line, starts, stops in _steps(ends)
-            if len(starts) == len(stops) == 1 and not self.is_cut_off_at(stops[0])
+            if len(starts) == len(stops) == 1
+            and (not self.is_cut_off_at(stops[0]) or (self._case.commands[line].key and starts != stops))
         }
         return {line: answer for line, answer in answers.items() if b"" not in answer}
 
@@ -128,8 +129,8 @@ class Divisions:
             certain = self.answer(line, starts[-1], stops[0])
             asked = self._case.commands[line].key
             possible = {asked or key for key, _ in self.entries[starts[0] : stops[-1]]}
-            if b"" not in possible and not self.is_cut_off_at(stops[-1]):
-                disputed = possible - certain.keys()
+            disputed = (self._case.keys if self.is_cut_off_at(stops[-1]) else possible) - certain.keys()
+            if b"" not in possible:
                 reads += (read for read in reads_of(self._case, line, certain) if read.key not in disputed)
         return reads
 

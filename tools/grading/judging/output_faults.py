@@ -58,7 +58,7 @@ def with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line
     key, start = case.commands[witness.line].key, case.start(case.numbers.index(witness.line) + 1)
     puts = [command.value for command in start.commands.values() if command.name == "put" and command.key == key]
     lines = [key + b":" + value for value in dict.fromkeys([*reversed(puts), *ERRORS])] if key else []
-    right = [printable(line) for line in lines if _is_valid(start, [*earlier, (key, line)], cut_off=False)]
+    right = [printable(line) for line in lines if is_valid(start, [*earlier, (key, line)])]
     sentence = f" After the earlier answers, {_either(right)} would have been right in line {witness.line}."
     return witness._replace(message=witness.message + sentence) if right else witness
 
@@ -98,18 +98,19 @@ def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator
     lines, cut_off = output.answers, output.cut_off
     for number, question in enumerate(case.questions[: len(divisions.ends) + 1]):
         others = case.questions[:number] + case.questions[number + 1 :]
-        if question.key and _is_valid(replace(case, questions=others), lines, cut_off):
+        if question.key and is_valid(replace(case, questions=others), lines, cut_off):
             yield f"a missing answer to {name_line(case, question.line)}", question.line
     for position, line in enumerate(lines[: divisions.furthest + 1]):
         before, after = lines[:position], lines[position + 1 :]
         if divisions.is_well_formed:
-            if before[-1:] == [line] and _is_valid(case, before + after, cut_off):
+            if before[-1:] == [line] and is_valid(case, before + after, cut_off):
                 yield f"a repetition in {output.name_line(output.positions[position])}", 0
-        elif _is_valid(case, before + after, cut_off) or _is_valid(case, [*before, ANY_LINE, *after], cut_off):
+        elif is_valid(case, before + after, cut_off) or is_valid(case, [*before, ANY_LINE, *after], cut_off):
             yield output.name_line(output.positions[position]), 0
 
 
-def _is_valid(case: Case, lines: Sequence[Line], cut_off: bool) -> bool:
+def is_valid(case: Case, lines: Sequence[Line], cut_off: bool = False) -> bool:
+    """Check whether some division of these lines into answers keeps the guarantees."""
     return valid_reading(case, Divisions(case, lines, cut_off)) is not None
 
 

@@ -15,20 +15,20 @@ import re
 import signal
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import replace
+from operator import attrgetter
 
 from base.formats.omissions import abridged
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer
-from tools.grading.judging.crashes import failure_lines
+from tools.grading.judging.crashes import failure_lines, has_crashed
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import RERUN, Mark, compare_output, failed_mark
 from tools.grading.judging.output import ParsedOutput
-from tools.grading.judging.output_faults import check_output, with_right_answers
-from tools.grading.judging.readings import valid_reading
+from tools.grading.judging.output_faults import check_output, is_valid, with_right_answers
 from tools.grading.judging.witness import all_reads, find_witness
 from tools.grading.running.program import RunResult
 
@@ -36,9 +36,7 @@ type Rerunning[Result] = Generator[Case, RunResult, Result]
 
 _REPETITIONS = 3
 _MAX_QUOTED = 3
-_CERTAIN = Kind.CRASH, Kind.FORMAT, Kind.UNEXPECTED
-"""The findings that don't assume that each command printed a well-formed answer."""
-
+_NOT_GUESSED = Kind.CRASH, Kind.FORMAT
 _DUE = {"get": "one line, with its key and a value or an error", "printStore": "one line for each key that has a value"}
 
 
@@ -57,51 +55,56 @@ class PrefixSearch:
         run = self._original
         if run.ending == "time":
             return
-        if [one.kind for one in self.mark.violations] != [Kind.CRASH] or run.status > 0:
+        has_died = has_crashed(run, answers_missing=True)
+        if run.stdout or not has_died:
             yield from self._locate_wrong_output()
-        if run.ending != "ended" or run.status:
+        if has_died:
             yield from self._locate_crash()
 
     def _locate_crash(self) -> Rerunning[None]:
         ending = _ending(self._original)
-        if _ending((yield from self._run(0))) == ending:
+        length = yield from self._bisect(lambda _, run: _ending(run) == ending, guesses=[0])
+        if not (line := self._last_command(length)) or self._runs[length].stdout != self._original.stdout:
             return
-        length = yield from self._bisect(lambda _, run: _ending(run) == ending)
-        line = self._case.numbers[length - 1]
-        is_same = self._runs[length].stdout == self._original.stdout and line in self._case.commands
-        if is_same and (yield from self._repeat([length - 1, length], _ending)):
+        if (yield from self._repeat([line], _ending)):
             self._add(Kind.CRASH, line, "it crashed. Without that line, it didn't.")
 
     def _locate_wrong_output(self) -> Rerunning[None]:
+        """Measure the last answer of a failing prefix, and the earlier ones that it seems to contradict."""
         case, mark = self._case, self.mark
         suspects = mark.violations[0].at_fault[-1:] if mark.violations else [one.line for one in mark.differences[:1]]
         guesses = [case.numbers.index(line) + offset for line in suspects for offset in (1, 0)]
         length = yield from self._bisect(self._differs_or_fails, guesses)
-        if not length or (line := case.numbers[length - 1]) not in case.commands:
+        if not (last := self._last_command(length)):
             return
-        start, lines = case.start(length), {line}
-        verdict = check_output(start, ParsedOutput(start, self._runs[length].stdout))
-        if self._checks_guarantees and verdict.violation:
-            lines.update(verdict.violation.at_fault)
+        verdict = check_output(case.start(length), ParsedOutput(case, self._runs[length].stdout))
         answers: dict[int, Answer] = {}
-        lengths: list[int] = []
-        for measured in sorted(lines, reverse=True):
-            index = case.numbers.index(measured)
-            lengths += index, index + 1
-            if (added := (yield from self._measure(index))) is None:
+        for line in sorted({last, *(verdict.violation.at_fault if verdict.violation else ())}, reverse=True):
+            if (added := (yield from self._measure(line))) is None:
                 return
-            if (answer := _as_answer(case, measured, added)) is None:
-                if (yield from self._repeat(lengths[-2:], _stdout)):
-                    self._replace_guess([], {})
-                    self._add(Kind.FORMAT, measured, self._describe_added(index, added))
+            if (answer := _as_answer(case, line, added)) is None:
+                if (yield from self._repeat([line], attrgetter("stdout"))):
+                    self._add(Kind.FORMAT, line, _describe_added(case, line, added))
                 return
-            answers[measured] = answer
-        if self._checks_guarantees and (witness := find_witness(case, all_reads(case, answers))):
+            answers[line] = answer
+        if self._checks_guarantees and not any(b"" in answer for answer in answers.values()):
+            yield from self._check_measured(answers, verdict.answers)
+
+    def _check_measured(self, measured: dict[int, Answer], agreed: dict[int, Answer]) -> Rerunning[None]:
+        """Correct the mark's finding about the guarantees, unless the *measured* answers confirm it."""
+        case = self._case
+        if witness := find_witness(case, all_reads(case, measured)):
             earlier = ParsedOutput(case, self._runs[case.numbers.index(witness.line)].stdout).answers
             witness = with_right_answers(case, witness, earlier)
-            is_news = _quoted(failed_mark(case, [witness], answers)) != _quoted(mark)
-            if is_news and (yield from self._repeat(lengths, _stdout)):
-                self._replace_guess([witness], verdict.answers | answers)
+            is_confirmed = _quoted(failed_mark(case, [witness], measured)) == _quoted(self.mark)
+            if not is_confirmed and (yield from self._repeat(measured, attrgetter("stdout"))):
+                self._replace_finding([witness], agreed | measured)
+        elif self.mark.violations[0].line:
+            self._add(Kind.UNCLEAR, max(measured), "its output became wrong. An earlier command may be the cause.")
+
+    def _last_command(self, length: int) -> int:
+        """Return the number of a prefix's last line, or 0 if it is empty or that line is no valid command."""
+        return next((line for line in self._case.numbers[:length][-1:] if line in self._case.commands), 0)
 
     # -- running ---------------------------------------------------------------------------------------------
 
@@ -129,43 +132,42 @@ class PrefixSearch:
         if not self._checks_guarantees:
             return not compare_output(case, RunResult(run.stdout, b"", "ended")).correct
         output = ParsedOutput(case, run.stdout)
-        return bool(output.noise) or not valid_reading(case, Divisions(case, output.answers, cut_off=False))
+        return bool(output.noise) or not is_valid(case, output.answers)
 
-    def _measure(self, index: int) -> Rerunning[ParsedOutput | None]:
+    def _measure(self, line: int) -> Rerunning[ParsedOutput | None]:
         """Return what one line of the script printed in the original run, or None if the reruns don't show that."""
+        index = self._case.numbers.index(line)
         before, after = (yield from self._run(index)), (yield from self._run(index + 1))
-        for run in (before, after):  # Many programs end every input with an exception.
-            if run.ending != "ended" or (run.status and _ending(run) != _ending((yield from self._run(0)))):
+        for run in (before, after):
+            if run.ending != "ended" or run.status < 0:
+                return None
+            if run.status and _ending(run) != _ending((yield from self._run(0))):  # Many fail at the end of any input.
                 return None
         is_same = self._original.stdout.startswith(after.stdout) and after.stdout.startswith(before.stdout)
         return ParsedOutput(self._case, after.stdout[len(before.stdout) :]) if is_same else None
 
-    def _repeat(self, lengths: Iterable[int], outcome: Callable[[RunResult], object]) -> Rerunning[bool]:
-        """Check that these prefixes have the same outcome whenever they run."""
-        for length in sorted({*lengths}) * _REPETITIONS:
+    def _repeat(self, lines: Iterable[int], outcome: Callable[[RunResult], object]) -> Rerunning[bool]:
+        """Check that the prefixes with and without each of these last lines always have the same outcome."""
+        lengths = {self._case.numbers.index(line) + offset for line in lines for offset in (0, 1)}
+        for length in sorted(lengths) * _REPETITIONS:
             if outcome((yield self._case.start(length))) != outcome(self._runs[length]):
                 return False
         return True
 
     # -- reporting -------------------------------------------------------------------------------------------
 
-    def _describe_added(self, index: int, added: ParsedOutput) -> str:
-        quoted = abridged([f"'{printable(text)}'" for text in added.raw], _MAX_QUOTED, "line", mark="{}")
-        due = _DUE.get(self._case.commands[self._case.numbers[index]].name, "nothing")
-        printed = f"also printed {listed(quoted)}" if quoted else "printed nothing more"
-        return f"it {printed}. That command must print {due}."
-
-    def _replace_guess(self, found: list[RunViolation], answers: dict[int, Answer]) -> None:
-        """Replace the mark's finding about the guarantees, if it was checked against those."""
-        if self._checks_guarantees:
-            old, kept = self.mark, [one for one in self.mark.violations if one.kind in _CERTAIN]
-            new = failed_mark(self._case, found + kept, answers)
-            others = [note for note in old.notes if all(note != one.message for one in old.violations)]
-            shown = {name: getattr(new, name) for name in ("differences", "violations", "answers", "excerpt")}
-            self.mark = old._replace(notes=(*new.notes, *others), **shown)
+    def _replace_finding(self, found: list[RunViolation], answers: dict[int, Answer]) -> None:
+        """Replace the mark's finding about the guarantees, which assumed that each command printed what it should."""
+        old = self.mark
+        new = failed_mark(self._case, found + [one for one in old.violations if one.kind in _NOT_GUESSED], answers)
+        notes = (*new.notes, *(note for note in old.notes if all(note != one.message for one in old.violations)))
+        shown = {name: getattr(new, name) for name in ("differences", "violations", "answers", "excerpt")}
+        self.mark = old._replace(notes=notes, **shown)
 
     def _add(self, kind: Kind, line: int, result: str) -> None:
         """Add a sentence about the last command of a prefix to the mark, and to its violation of this kind."""
+        if self._checks_guarantees and kind is not Kind.CRASH:
+            self._replace_finding([], {})
         mark = self.mark
         sentence = f"{RERUN}With {name_line(self._case, line)} added as the last command, {result}"
         if self._checks_guarantees:
@@ -190,8 +192,10 @@ def _quoted(mark: Mark) -> list[tuple[int, str]]:
     return [(difference.line, difference.got) for difference in mark.differences]
 
 
-def _stdout(run: RunResult) -> bytes:
-    return run.stdout
+def _describe_added(case: Case, line: int, added: ParsedOutput) -> str:
+    quoted = abridged([f"'{printable(text)}'" for text in added.raw], _MAX_QUOTED, "line", mark="{}")
+    printed = f"also printed {listed(quoted)}" if quoted else "printed nothing more"
+    return f"it {printed}. That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
 
 
 def _ending(run: RunResult) -> tuple[str, int, str]:

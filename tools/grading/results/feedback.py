@@ -17,6 +17,7 @@ from base.system.text import from_text
 from tools.grading.judging.case import ERRORS, Case
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.judging.network import ScriptNetwork
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, one_line, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
@@ -130,20 +131,19 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
         yield "<h3>The run</h3>"
         marked = "the wrong ones" if len(wrong) == 1 or not mark.violations else "those that can't all be right"
         yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
-        yield "The messages and writes are those of one correct run; yours may differ.</p>"
+        yield "The messages and writes are those of one correct run; yours may differ."
+        yield "A client with several servers may ask any of them, so its requests are left out.</p>"
         yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
-        yield draw(_with_answers(timeline, dict(mark.answers)), instead=labels)
+        yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
         yield "</figure>"
     yield from _script_and_output(case, mark)
 
 
 def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     """Show the first fault with the script lines that bear on it, and fold everything else away."""
-    if mark.violations:
-        at_fault = {line for violation in mark.violations for line in violation.at_fault}
-    else:
-        at_fault = {line for one in mark.differences[:1] for line in (one.line, *one.rivals)}
     shown = mark.differences if mark.violations else mark.differences[:1]
+    at_fault = {line for violation in mark.violations for line in violation.at_fault}
+    at_fault |= {line for one in shown for line in (one.line, *one.rivals)}
     yield from _notes(mark.notes)
     yield from _differences(shown)
     if mark.excerpt:
@@ -257,6 +257,21 @@ def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimel
         for asked in done.asked:  # What the student's servers answered is unknown.
             events[asked.event] = replace(events[asked.event], kind="called")
     return replace(timeline, events=events, operations=operations)
+
+
+def _without_choices(timeline: RunTimeline, case: Case) -> RunTimeline:
+    """Return a copy that doesn't show which server a client asked, if it had several."""
+    network, free = ScriptNetwork(), set()
+    for line, command in case.commands.items():
+        network.apply(command)
+        if command.name in ("put", "get") and len(network.servers_of(command.ids[0])) > 1:
+            free.add(line)
+    hidden = {number for number, done in enumerate(timeline.operations) if done.line in free}
+    asked = {answer.event for number in hidden for answer in timeline.operations[number].asked}
+    events = [replace(event, kind="called") if at in asked else event for at, event in enumerate(timeline.events)]
+    return replace(
+        timeline, events=events, messages=[one for one in timeline.messages if hidden.isdisjoint(one.operations)]
+    )
 
 
 def _store_label(command: str, answer: str) -> str:

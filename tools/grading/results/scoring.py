@@ -2,10 +2,10 @@
 
 import re
 from collections import defaultdict, deque
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import zip_longest
 from typing import NamedTuple
 
 from tools.grading.intake.submissions import Fault, Submission
@@ -31,6 +31,8 @@ _OVERHEAD_SECONDS = 0.05
 _MAX_KEPT_BYTES = 1 << 20
 """How much of an output is kept for its reruns."""
 
+_RerunJobs = Generator[Job | None, RunResult | None]
+
 
 @dataclass(frozen=True)
 class CaseResult:
@@ -45,8 +47,8 @@ class CaseResult:
     """The total time of all runs."""
     has_answers: bool = True
     """Whether any run answered a get, rightly or wrongly. Only a `Grader` finds that out."""
-    runs: tuple[RunResult, ...] = ()
-    """The run behind each mark, until `Reruns` has used it."""
+    failed_runs: Mapping[Mark, RunResult] = field(default_factory=dict)
+    """What the reruns need. Only a `Grader` keeps them."""
 
     @property
     def correct_runs(self) -> int:
@@ -175,68 +177,44 @@ def has_answers(case: Case, stdout: bytes) -> bool:
     return resemble_answers(case, [*lines])
 
 
-class Reruns:
-    """Explains the failed tests of one submission better, by running it on the start of their scripts.
+def rerun(submission: Submission, results: list[CaseResult], workers: Workers, limits: Limits, seconds: float) -> None:
+    """Explain the failed ones of these *results* better, in place. Nothing else may be running on the workers."""
+    jobs, run = rerun_jobs(submission, results, limits, seconds), None
+    while job := jobs.send(run):
+        ((_, run),) = workers.run([job])
 
-    The first test with each kind of failure goes first. Hidden tests are left out, because students never see them.
-    """
 
-    def __init__(
-        self, submission: Submission, results: Iterable[CaseResult], limits: Limits, seconds: float = RERUN_SECONDS
-    ) -> None:
-        self._results = sorted(results, key=lambda result: result.number)
-        self._searches: dict[int, PrefixSearch] = {}  # by the number of the test
-        firsts: dict[object, int] = {}
-        for result in self._results:
-            if not result.passed and result.case.settings.visibility != "hidden":
-                case, mark = result.case.with_pattern(submission.rules.pattern), result.shown
-                self._searches[result.number] = PrefixSearch(case, result.runs[result.marks.index(mark)], mark)
-                firsts.setdefault(tuple(violation.kind for violation in mark.violations), result.number)
-        order = dict.fromkeys([*firsts.values(), *self._searches])
-        self._jobs = self._make_jobs(submission, [self._searches[number] for number in order], limits, seconds)
-
-    @property
-    def results(self) -> list[CaseResult]:
-        """The results in the order of the tests, with what the reruns have found so far."""
-        return [*map(self._explained, self._results)]
-
-    def next_job(self, previous: RunResult | None = None) -> Job | None:
-        """Return the next rerun, given the result of the *previous* one, or None if there is no more."""
+def rerun_jobs(submission: Submission, results: list[CaseResult], limits: Limits, seconds: float) -> _RerunJobs:
+    """Yield each job of `rerun`, and receive its result. Finally, yield None."""
+    for result in _in_rerun_order(results):
+        shown = result.shown
+        search = PrefixSearch(result.case.with_pattern(submission.rules.pattern), result.failed_runs[shown], shown)
+        prefixes = search.reruns()
         try:
-            return self._jobs.send(previous) if previous else next(self._jobs)
+            prefix = next(prefixes)
+            while seconds > 0:
+                timeout = min(prefix.settings.timeout, seconds)
+                run = yield submission.job(None, input_of(prefix), limits._replace(seconds=timeout))
+                assert run
+                seconds -= run.seconds + _OVERHEAD_SECONDS
+                prefix = prefixes.send(run)
         except StopIteration:
-            return None
+            pass
         except Exception as error:  # A bug here must not cost the marks.
             diagnose(error)
-            return None
+        marks = tuple(search.mark if mark is shown else mark for mark in result.marks)
+        results[results.index(result)] = replace(result, marks=marks)
+    yield None
 
-    def run(self, workers: Workers) -> list[CaseResult]:
-        """Do all reruns, and return the `results`. Nothing else may be running on these workers."""
-        run = None
-        while job := self.next_job(run):
-            ((_, run),) = workers.run([job])
-        return self.results
 
-    def _make_jobs(
-        self, submission: Submission, searches: Iterable[PrefixSearch], limits: Limits, seconds: float
-    ) -> Generator[Job, RunResult]:
-        for search in searches:
-            prefixes = search.reruns()
-            with suppress(StopIteration):
-                prefix = next(prefixes)
-                while seconds > 0:
-                    timeout = min(prefix.settings.timeout, seconds)
-                    run = yield submission.job(None, input_of(prefix), limits._replace(seconds=timeout))
-                    seconds -= run.seconds + _OVERHEAD_SECONDS
-                    if run.ending == "time" or failure_of_run(run):
-                        break
-                    prefix = prefixes.send(run)
-
-    def _explained(self, result: CaseResult) -> CaseResult:
-        search, shown = self._searches.get(result.number), result.shown
-        return replace(
-            result, marks=tuple(search.mark if search and one is shown else one for one in result.marks), runs=()
-        )
+def _in_rerun_order(results: Sequence[CaseResult]) -> list[CaseResult]:
+    """Put the first test with each kind of failure first. Leave out hidden tests, which no student is shown."""
+    by_kind: dict[object, list[CaseResult]] = {}
+    for result in sorted(results, key=lambda result: result.number):
+        if not result.passed and result.case.settings.visibility != "hidden":
+            kinds = tuple(violation.kind for violation in result.shown.violations)
+            by_kind.setdefault((kinds, result.shown.startup_error), []).append(result)
+    return [result for results in zip_longest(*by_kind.values()) for result in results if result]
 
 
 class _Token(NamedTuple):
@@ -244,6 +222,10 @@ class _Token(NamedTuple):
 
     submission: int
     case: int
+
+
+_Graded = tuple[int, CaseResult | str]
+"""The index of a submission, with a result or the problem that stopped its grading."""
 
 
 class Grader:
@@ -263,8 +245,8 @@ class Grader:
         self._explain = explain
         self._explained: set[int] = set()
 
-    def grade(self, submissions: Sequence[Submission], reruns: bool = True) -> Iterator[tuple[int, CaseResult | str]]:
-        """Run all tests. Yield each result with the index of its submission, a failed one after the *reruns*.
+    def grade(self, submissions: Sequence[Submission], rerun_seconds: float = RERUN_SECONDS) -> Iterator[_Graded]:
+        """Run all tests. Yield each result with the index of its submission, a failed one after the reruns.
 
         If the grader fails, yield the problem instead, and skip the rest of that submission.
         """
@@ -272,16 +254,16 @@ class Grader:
         failed: defaultdict[int, list[CaseResult]] = defaultdict(list)
         tests_left = [len(self._cases)] * len(submissions)
         skipped: set[int] = set()
-        urgent: deque[Job] = deque()
+        reruns: deque[Job] = deque()  # The token of each is the function that takes its result.
 
-        def rerun(index: int, pending: Reruns, previous: RunResult | None) -> Iterator[tuple[int, CaseResult]]:
-            if job := pending.next_job(previous):
-                urgent.append(job._replace(token=partial(rerun, index, pending)))
+        def continue_reruns(index: int, jobs: _RerunJobs, previous: RunResult | None) -> Iterator[_Graded]:
+            if job := jobs.send(previous):
+                reruns.append(job._replace(token=partial(continue_reruns, index, jobs)))
             else:
-                yield from ((index, result) for result in pending.results)
+                yield from ((index, result) for result in failed.pop(index))
 
-        jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
-        for job, run in self._run(jobs, urgent):
+        tests = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
+        for job, run in self._run(tests, reruns):
             if callable(job.token):
                 yield from job.token(run)
                 continue
@@ -290,24 +272,21 @@ class Grader:
                 continue
             done = runs.setdefault(job.token, [])
             try:
-                marked, answered = self._mark(number, run, submissions[index].rules.pattern)
+                done.append((*self._mark(number, run, submissions[index].rules.pattern), _shortened(run)))
             except Exception as error:
                 skipped.add(index)
                 yield index, diagnose(error)
-                continue
-            done.append((marked, answered, run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")))
             if len(done) < self._cases[number].settings.runs:
                 continue
-            marks, answers, kept = zip(*runs.pop(job.token), strict=True)
-            seconds = round(sum(one.seconds for one in kept), 3)
-            result = CaseResult(self._cases[number], number + 1, marks, seconds, any(answers), kept)
-            if result.passed or not reruns:
-                yield index, replace(result, runs=()) if reruns else result
+            result = _combine(self._cases[number], number + 1, runs.pop(job.token))
+            if result.passed:
+                yield index, result
             else:
                 failed[index].append(result)
             tests_left[index] -= 1
             if not tests_left[index]:
-                yield from rerun(index, Reruns(submissions[index], failed.pop(index, ()), self._limits), None)
+                jobs = rerun_jobs(submissions[index], failed[index], self._limits, rerun_seconds)
+                yield from continue_reruns(index, jobs, None)
 
     def _run(self, jobs: Iterator[Job], urgent: deque[Job]) -> Iterator[tuple[Job, RunResult]]:
         """Run the *jobs*. Those that are added to *urgent* meanwhile go first."""
@@ -342,8 +321,19 @@ class Grader:
         return replace(case, reasons=self._cases[number].reasons)
 
 
+def _shortened(run: RunResult) -> RunResult:
+    return run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")
+
+
+def _combine(case: Case, number: int, runs: Sequence[tuple[Mark, bool, RunResult]]) -> CaseResult:
+    """Make the result of a test from each run's mark, whether it has answers, and the run itself."""
+    marks, answered, _ = zip(*runs, strict=True)
+    failed = {mark: run for mark, _, run in runs if not mark.correct}
+    return CaseResult(case, number, marks, round(sum(run.seconds for *_, run in runs), 3), any(answered), failed)
+
+
 def collect(
-    submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult | str]], cases: Sequence[Case]
+    submissions: Sequence[Submission], results: Iterator[_Graded], cases: Sequence[Case]
 ) -> Iterator[tuple[int, SubmissionResult]]:
     """Group results by submission, and yield each submission's, with its index, as soon as it is complete."""
     found: dict[int, list[CaseResult]] = {}
@@ -357,7 +347,7 @@ def collect(
         done = found.setdefault(index, [])
         done.append(result)
         if len(done) == len(cases):
-            yield index, result_of(submissions[index], sorted(done, key=lambda test: test.number), cases)
+            yield index, result_of(submissions[index], sorted(found.pop(index), key=lambda test: test.number), cases)
 
 
 def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequence[Case]) -> SubmissionResult:

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from support.cases import CORRECT, case, marked
+from support.faulty_programs import FaultyProgram, explained
 
 from tools.grading.judging.marking import mark
 from tools.grading.judging.settings import CONFLICTS
@@ -96,7 +97,9 @@ def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool
     script, stores = stores_that_lose_keys(40, writers, has_gossip, lost)
     if not is_sorted:
         stores = [Random(number).sample(store, len(store)) for number, store in enumerate(stores)]
-    differences = marked(printed(stores), script=script, check=check).differences
+    test = case(script, check=check)
+    program = FaultyProgram({question.line: store for question, store in zip(test.questions, stores, strict=True)})
+    differences = explained(test, program)[0].differences
     lost = lost[:1] if check == "guarantees" else lost  # Only the first violation is reported.
     assert [wrong.got.split() for wrong in differences] == stores[5 : 5 + len(lost)]
     assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]

@@ -73,9 +73,7 @@ def test_printing_every_answer_scores_zero() -> None:
 def test_log_lines_fail_but_cost_no_points() -> None:
     result = marked(b"Server 0 started\n" + CORRECT)
     assert (result.correct, result.gained, result.differences) == (False, 6, ())
-    assert result.notes[0] == (
-        "Before the answer to line 7 (get 5 a), it printed a line that is not an answer: 'Server 0 started'."
-    )
+    assert result.notes[0] == "Output line 1 ('Server 0 started') is not an answer of the form key:value."
 
 
 def test_empty_output_scores_zero() -> None:
@@ -162,10 +160,7 @@ def test_every_correct_output_works_without_keys() -> None:
 def test_answers_before_a_timeout_count() -> None:
     result = marked(CORRECT, ending="time")
     assert (result.correct, result.gained) == (False, 6)
-    assert result.notes == (
-        "It timed out after 0 s and was killed.",
-        "The last line that it answered is line 12 (get 5 a).",
-    )
+    assert result.notes == ("It timed out after 0 s and was killed.",)
 
 
 # -- programs that crash ------------------------------------------------------------------------------------

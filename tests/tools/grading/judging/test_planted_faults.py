@@ -10,7 +10,8 @@ from support.ready_made import Answers, answers_of, marked, named_lines, ready_m
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
-from tools.grading.judging.guarantees import TIE, Kind
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.marking import TIE
 from tools.grading.judging.settings import CONFLICTS
 from tools.grading.judging.suite import make_case
 

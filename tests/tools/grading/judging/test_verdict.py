@@ -49,13 +49,12 @@ def test_wrong_answer_before_a_hang_is_reported() -> None:
 
 
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])
-@pytest.mark.parametrize(("answers", "first", "last"), [(0, 1, 3), (1, 3, 34), (2, 34, 65)])
-def test_excerpt_of_a_crash_has_every_command_since_the_last_answer(
-    check: str, answers: int, first: int, last: int
-) -> None:
-    script = b"joinServer 0\njoinClient 5 0" + (b"\nget 5 x" + b"\nput 5 y v" * 30) * 2 + b"\nstabilize"
-    result = mark(case(script, check=check), RunResult(b"x:ERR_KEY\n" * answers, b"", "ended", -signal.SIGSEGV))
-    assert {*range(first, last + 1)} <= {line for line, _ in result.excerpt} <= {2, *range(first, last + 1)}
+@pytest.mark.parametrize(("ending", "status"), [("ended", -signal.SIGSEGV), ("memory", 0), ("ended", 1)])
+@pytest.mark.parametrize("output", [b"", b"x:ERR_KEY\n"])
+def test_crash_is_not_placed_where_the_output_ends(check: str, ending: str, status: int, output: bytes) -> None:
+    script = b"joinServer 0\njoinClient 5 0" + (b"\nget 5 x" + b"\nput 5 y v" * 30) * 2
+    result = mark(case(script, check=check), RunResult(output, b"", ending, status, cut_off=ending != "ended"))
+    assert not result.excerpt and ("may have got further" in " ".join(result.notes)) == (status < 1)
 
 
 def test_crash_without_output_has_no_correct_answers() -> None:
@@ -67,15 +66,14 @@ def test_crash_without_output_has_no_correct_answers() -> None:
 def test_hang_names_the_first_unanswered_line(lines: int, unanswered: int) -> None:
     verdict = check_run(CASE, RunResult(b"".join(CORRECT.splitlines(True)[:lines]), b"", "time"))
     (hang,) = verdict.violations
-    assert hang.unanswered == unanswered and f"Line {unanswered} (" in hang.message
+    assert hang.unanswered == unanswered and f"at or before line {unanswered} (" in hang.message
     assert not verdict.answers_correct
 
 
-@pytest.mark.parametrize(("rest", "ending"), [(b"", "of its input."), (b"\nstabilize", "is stuck after line 12.")])
-def test_program_that_does_not_exit(rest: bytes, ending: str) -> None:
-    verdict = check_run(case(SCRIPT + rest, check="guarantees"), RunResult(CORRECT, b"", "time", may_buffer=True))
+def test_program_that_does_not_exit() -> None:
+    verdict = check_run(CASE, RunResult(CORRECT, b"", "time", may_buffer=True))
     (hang,) = verdict.violations
-    assert "It printed every answer, but did not exit" in hang.message and hang.message.endswith(ending)
+    assert "It printed every answer, but did not exit" in hang.message
     assert verdict.answers_correct and not hang.unanswered
 
 

@@ -11,7 +11,7 @@ from support.ready_made import Answers, answers_of, marked, named_lines, ready_m
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
-from tools.grading.judging.guarantees import TIE, GuaranteeChecker, Kind, RunViolation
+from tools.grading.judging.guarantees import GuaranteeChecker, Kind, RunViolation
 
 THREE = "joinServer 0, joinServer 1, joinServer 2, joinClient 5 0, joinClient 6 1, joinClient 7 2, "
 CONFLICT = "put 5 x a, put 6 x b, put 7 x c, stabilize, "
@@ -33,7 +33,7 @@ CORRECT_SERVERS = StaleReads, variants.NoReadYourWrites, variants.NoMonotonicRea
 @pytest.mark.parametrize(
     ("script", "values", "lines", "is_conditional", "causes"),
     [
-        ("put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", (9,), False, "line 9"),
+        ("put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", (9,), False, ""),
         ("put 5 x a, put 5 x b, stabilize, get 6 x, get 7 x, get 5 x", "a a b", (10,), False, ""),
         (CONFLICT + "get 5 x, get 6 x, get 7 x", "c b c", (11, 12), False, "line 12"),
         (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b c", (11, 12), False, ""),
@@ -49,9 +49,7 @@ def test_witness(script: str, values: str, lines: tuple[int, ...], is_conditiona
     (witness,) = result.violations
     assert witness.at_fault == lines
     assert tuple(row.line for row in result.differences) == lines and len({row.why for row in result.differences}) == 1
-    assert (
-        ("if an earlier answer is right" in witness.headline) == ("is violated if" in witness.message) == is_conditional
-    )
+    assert (witness.headline == "Contradictory answers") == ("is violated if" in witness.message) == is_conditional
     assert witness.message.partition("If the answer to ")[2].partition(" is ignored")[0] == causes
 
 
@@ -76,15 +74,15 @@ def checked_witness(case: Case, answers: Answers) -> RunViolation | None:
         return None
     (witness,) = result.violations
     first, lines = rejection(case, answers, answers), {*witness.at_fault}
-    if witness.message.startswith(TIE):  # A get and the store after it may have shared their lines differently.
+    if not result.differences:  # A get and the store after it may have shared their lines differently.
         assert first in lines, (case.name, witness)
         return witness
     context = case.name, witness
     assert witness.line == first == rejection(case, answers, lines), context
     assert not any(rejection(case, answers, lines - {line}) for line in lines), context
     assert [row.line for row in result.differences] == sorted(lines), context
-    causes = {line for line in lines if len(answers) > 1 and not rejection(case, answers, answers.keys() - {line})}
-    assert named_lines(witness.message.partition("If the answer to ")[2]) == causes, context
+    causes = {line for line in lines if len(lines) > 1 and not rejection(case, answers, answers.keys() - {line})}
+    assert named_lines(witness.message.partition("If the answer to ")[2].partition(" is ignored")[0]) == causes, context
     if is_long(case):
         shown = {line for line, _ in result.excerpt}
         omitted = [line for line, one in case.commands.items() if one.name == "stabilize" and line not in shown]

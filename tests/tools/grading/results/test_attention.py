@@ -120,7 +120,7 @@ def test_interrupted_store_is_not_explained_as_a_bug() -> None:
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 a x\nput 5 b y\nstabilize\nprintStore 0\nprintStore 1"
     result = mark(cases.case(script), RunResult(b"a:x\nb:y\na:x\nb:", b"", "time", seconds=9, cut_off=True))
     (difference,) = result.differences
-    assert difference.why == ("The program was killed here, so this answer may be incomplete.",)
+    assert difference.why == ("The program was killed, and its output ends here, so this answer may be incomplete.",)
     assert result.notes == ("It timed out after 9 s and was killed.",)
 
 

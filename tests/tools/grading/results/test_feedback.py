@@ -9,6 +9,7 @@ import pytest
 from support.grades import grade, hand_in
 
 from scripts.dev.browser import opened
+from tools.report.svg import BLUE
 
 pytestmark = pytest.mark.long
 
@@ -65,12 +66,20 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
 
 
+@pytest.mark.parametrize(("script", "arrows"), [(SCRIPT, 3), (SCRIPT.replace("breakConnection 5 0\n", ""), 2)])
+def test_diagram_shows_a_request_only_if_the_client_has_one_server(tmp_path: Path, script: str, arrows: int) -> None:
+    path = page(tmp_path / "tests", "a:old\na:new\n", "#: check = 'guarantees'\n" + script)
+    lines = ElementTree.fromstring(path.read_bytes()).iter("{http://www.w3.org/2000/svg}line")
+    assert sum(line.get("stroke") == BLUE for line in lines) == 2 * arrows  # with their replies
+    assert "a:new or a:ERR_DEP would have been right" in text_of(path)
+
+
 def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"test.txt": SCRIPT})
     ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho starting up; echo a:ERR_DEP; echo a:new\n"})
     assert "pattern = " in grade(tests, "--submissions", ann, "--feedback", tmp_path / "pages").stdout
     text = text_of(tmp_path / "pages" / "ann.html")
-    assert "not an answer: 'starting up'" in text and "pattern" not in text
+    assert "('starting up') is not an answer" in text and "pattern" not in text
 
 
 def test_setup_is_discussed_only_with_the_teacher(tmp_path: Path) -> None:

@@ -1,0 +1,114 @@
+"""What is said about a wrong output before any rerun."""
+
+import pytest
+from support.cases import CORRECT, marked
+
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.marking import TIE
+
+START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
+
+ONE_LINE = "At least one line is missing, extra or malformed. If only one line is wrong, it is "
+
+
+@pytest.mark.parametrize(
+    ("output", "message"),
+    [
+        (
+            b"a:red\n",
+            "At least 3 lines are missing, extra or malformed, and the first is at or before line 9 (get 6 b).",
+        ),
+        (CORRECT + b"b:big\n" * 2, "At least 2 lines are missing, extra or malformed."),
+        (CORRECT + b"b:big\n", ONE_LINE + "output line 7 ('b:big')."),
+        (CORRECT.replace(b"c:ERR_KEY\n", b""), ONE_LINE + "a missing answer to line 11 (get 6 c)."),
+        (CORRECT.replace(b"c:", b"b:"), ONE_LINE + "output line 5 ('b:ERR_KEY')."),
+        (CORRECT.replace(b"b:big\nc", b"b:ERR_KEY\nc"), ONE_LINE + "output line 4 ('b:ERR_KEY')."),
+        (
+            b"a:big\n" + CORRECT.replace(b"a:red", b"a:big"),
+            "At least one line is missing, extra or malformed, and the first is at or before line 9 (get 6 b).",
+        ),
+        (b"hello\n\na:red\nb=big\n", "Output line 4 ('b=big') is not an answer of the form key:value."),
+        (b"a:big\n" + CORRECT[6:] + b"bye\n", "Output line 7 ('bye') is not an answer of the form key:value."),
+        (CORRECT + b"A:red\n", "Output line 7 ('A:red') is not an answer of the form key:value."),
+        (CORRECT + b"old:value\n", f"of the form key:value. The script has no key old; {UNKNOWN_DATA_HINT}"),
+        (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
+        (CORRECT.replace(b"ERR_KEY", b"no key"), "'no key' is not ERR_KEY, ERR_DEP or a value from the script."),
+    ],
+)
+def test_wrong_format_is_one_violation(output: bytes, message: str) -> None:
+    result = marked(output, check="guarantees")
+    (violation,) = result.violations
+    assert violation.kind is Kind.FORMAT and violation.message.endswith(message) and not result.differences
+
+
+def test_truncated_value() -> None:
+    script = START + b"put 5 x " + b"a" * 2000 + b"\nget 5 x"
+    (violation,) = marked(b"x:" + b"a" * 1022, script=script, check="guarantees").violations
+    assert violation.message.endswith("only the first 1,022 of the value's 2,000 characters.")
+
+
+@pytest.mark.parametrize(
+    ("words", "has_hint"),
+    [
+        (b"NotFound KeyNotFound NOKEY NoSuchKey NoValue KeyError missing MissingKey absent unknown empty unset", False),
+        (b"RED re red1 v17 key found nothing2 notfoundland", True),
+    ],
+    ids=["no value", "stale or altered"],
+)
+def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool) -> None:
+    for word in words.split():
+        (violation,) = marked(CORRECT.replace(b"ERR_KEY", word), check="guarantees").violations
+        assert (UNKNOWN_DATA_HINT in violation.message) == has_hint, word
+
+
+def test_equally_good_alignments_are_a_tie() -> None:
+    result = marked(b"x:a\n", script=START + b"put 5 x a\nget 5 x\nprintStore 0", check="outputs")
+    (sentence,) = [*result.notes, *(why for row in result.differences for why in row.why)]
+    assert sentence.startswith(TIE)
+
+
+def test_stale_answers_are_not_shifted_into_place() -> None:
+    script = START + b"\n".join(b"put 5 x v%d\nget 5 x" % number for number in range(5))
+    violations = marked(b"x:ERR_KEY\nx:v0\nx:v1\nx:v2\nx:v3\n", script=script, check="guarantees").violations
+    assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES]
+
+
+@pytest.mark.parametrize(
+    ("script", "output", "fault", "guarantee", "lines"),
+    [
+        (b"put 5 x a\nget 5 x\nprintStore 0", b"x:a", "a missing answer to line 5 (get 5 x)", "Retention", (5, 6)),
+        (b"breakConnection 0 1\nput 5 x a\nget 5 x\nprintStore 1", b"x:a\nx:a", "a repetition in", "Isolation", (7,)),
+    ],
+    ids=["omitted", "repeated"],
+)
+def test_both_possibilities_are_named(
+    script: bytes, output: bytes, fault: str, guarantee: str, lines: tuple[int, ...]
+) -> None:
+    result = marked(output, script=START + script, check="guarantees")
+    (tie,) = result.violations
+    assert (tie.kind, tie.lines, result.differences) == (Kind.UNCLEAR, lines, ())
+    assert fault in tie.message and guarantee in tie.message
+
+
+def test_each_division_has_another_violation() -> None:
+    script = START + b"joinServer 2\nput 5 x a" + b"\nprintStore 1\nprintStore 2\nget 5 y" * 2
+    (violation,) = marked(b"x:a\ny:ERR_KEY\ny:ERR_KEY\n", script=script, check="guarantees").violations
+    assert violation.kind is Kind.UNCLEAR and violation.message.startswith("However the output is divided")
+    assert "One possible division violates Write Retention: The answers to lines 6 and 9" in violation.message
+
+
+def test_store_with_a_disputed_end_is_not_quoted() -> None:
+    """Either store may have printed x:a, but neither has y."""
+    script = START + b"put 5 y b\nstabilize\nput 5 x a\nprintStore 1\nprintStore 1"
+    result = marked(b"x:a\n", script=script, check="guarantees")
+    assert [one.kind for one in result.violations] == [Kind.CONVERGENCE] and not result.differences
+    assert result.notes[0].startswith("Server 1 had no y in line 7")
+
+
+@pytest.mark.parametrize(
+    ("settings", "right"), [({}, "x:c or x:ERR_DEP"), ({"allow_err_key": True}, "x:c or x:ERR_KEY or x:ERR_DEP")]
+)
+def test_stale_read_is_told_the_right_answers(settings: dict[str, bool], right: str) -> None:
+    script = b"put 5 x a\nput 5 y b\nput 5 x c\ncreateConnection 5 1\nbreakConnection 5 0\nget 5 x\nput 5 x d"
+    (violation,) = marked(b"x:a\n", script=START + script, check="guarantees", **settings).violations
+    assert violation.message.endswith(f"in line 9. After the earlier answers, {right} would have been right in line 9.")

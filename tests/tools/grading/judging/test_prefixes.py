@@ -1,0 +1,199 @@
+"""Reruns name the command at fault, and claim nothing false. The oracle knows what each command really printed."""
+
+from collections.abc import Callable
+from itertools import count
+from random import Random
+
+import pytest
+from submissions.variants import NoMultiHop, NoReadYourWrites, Plain, RandomGossip
+from support.cases import case as make_case
+from support.faulty_programs import TRACEBACK, FaultyProgram, explained
+from support.ready_made import answers_of, marked, ready_made
+
+from tools.grading.judging.case import Case
+from tools.grading.judging.excerpts import is_long
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.marking import RERUN, Mark, mark, summarize
+from tools.grading.running.program import RunResult
+
+PLANS = (
+    *("omit", "repeat", "debug", "noise", "omit omit omit", "repeat repeat", "omit repeat debug", "omit exit"),
+    *("crash", "crash exception", "crash buffer", "omit crash exception", "debug crash buffer"),
+)
+
+START = b"joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\n"
+GETS = make_case(START + b"put 5 x a" + b"\nget 5 x\nput 5 y b" * 30, check="guarantees")
+"""A long script, whose gets are in the even lines from 6."""
+
+
+def faulty(case: Case, plan: str, seed: object = 0) -> FaultyProgram:
+    rng, program = Random(f"{case.name} {plan} {seed}"), FaultyProgram(answers_of(Plain(), case))
+    for fault in plan.split():
+        if fault == "crash":
+            program.crash = rng.choice([*case.commands])
+        elif fault == "exception":
+            program.status = 1
+        elif fault == "buffer":
+            program.buffer = rng.choice([16, 100, 4096])
+        elif fault == "exit":
+            program.fails_at_exit = True
+        else:
+            program.plant(case, fault, rng)
+    return program
+
+
+def located(result: Mark) -> list[str]:
+    return [note.removeprefix(RERUN) for note in result.notes if note.startswith(RERUN)]
+
+
+@pytest.mark.parametrize("step", [25, pytest.param(1, marks=pytest.mark.long)], ids=["sample", "all"])
+@pytest.mark.parametrize("plan", PLANS)
+def test_no_statement_is_false(plan: str, step: int) -> None:
+    for case in ready_made()[1::step] if step > 1 else ready_made():
+        program = faulty(case, plan)
+        before = mark(case, program(case))
+        if before.correct or not marked(case, program.due).correct:  # An expected output may demand another winner.
+            continue
+        after, _ = explained(case, program)
+        assert (after.correct, after.gained, after.total) == (before.correct, before.gained, before.total)
+        assert not [*program.false_statements(case, after)], (case.name, program.changed, after.notes)
+        if "debug" not in plan:  # Without a rerun, such a line may look exactly like a leak.
+            assert not [*program.false_statements(case, before)], (case.name, program.changed, before.notes)
+        if "crash" in plan and not program.changed:
+            assert located(after)[0].startswith(f"With line {program.crash} "), (case.name, after.notes)
+        elif len(program.changed) == 1 and after.violations and not program.crash:
+            assert {*program.changed} <= {*after.violations[0].at_fault}, (case.name, program.changed, after.notes)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("bug", [NoReadYourWrites, NoMultiHop])
+def test_violations_keep_their_findings(bug: type[Plain]) -> None:
+    for case in ready_made():
+        program = FaultyProgram(answers_of(bug(), case))
+        before = mark(case, program(case))
+        if before.violations:
+            after, runs = explained(case, program)
+            assert before.violations[0].line and after == before and runs <= 8, (case.name, after.notes)
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+@pytest.mark.parametrize(
+    ("line", "printed", "sentence"),
+    [
+        (6, [], "(get 5 x) added as the last command, it printed nothing more. That command must print one line,"),
+        (6, ["x:None"], "(get 5 x) added as the last command, it also printed 'x:None'."),
+        (7, ["a"] * 5, "it also printed 'a', 'a', 'a' and 2 more lines. That command must print nothing."),
+    ],
+)
+def test_wrong_format_is_located(check: str, line: int, printed: list[str], sentence: str) -> None:
+    case = make_case(b"\n".join(GETS.script), check=check)
+    result, _ = explained(case, FaultyProgram(answers_of(Plain(), case), {line: printed}))
+    assert result.notes[0].startswith(f"{RERUN}With line {line} ") and sentence in result.notes[0]
+    assert line in dict(result.excerpt) and len(result.violations) == (check == "guarantees")
+
+
+def test_debug_line_that_looks_like_a_leak() -> None:
+    case = make_case(START + b"put 5 x a\nprintStore 1", check="guarantees")
+    program = FaultyProgram({}, {5: ["x:a"]})
+    assert mark(case, program(case)).violations[0].kind is Kind.ISOLATION
+    result, _ = explained(case, program)
+    assert [(one.kind, one.lines) for one in result.violations] == [(Kind.FORMAT, (5,))]
+    assert (len(result.notes), result.differences, result.excerpt) == (1, (), ())
+
+
+def test_debug_line_that_only_a_later_answer_exposes() -> None:
+    """The store may have had the key. Only the get contradicts that."""
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nprintStore 1\nput 5 y b\nget 6 x"
+    case, program = make_case(script, check="guarantees"), FaultyProgram({8: ["x:ERR_KEY"]}, {7: ["x:a"]})
+    assert mark(case, program(case)).violations[0].lines == (6, 8)
+    result, _ = explained(case, program)
+    assert not [*program.false_statements(case, result)] and result.violations[0].kind is Kind.UNCLEAR
+
+
+def test_rerun_decides_between_a_violation_and_an_omission() -> None:
+    case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 0", check="guarantees")
+    results = [explained(case, FaultyProgram({line: ["x:a"]}))[0] for line in (6, 7)]
+    assert [(one.kind, one.lines) for result in results for one in result.violations] == [
+        (Kind.RETENTION, (7,)),
+        (Kind.FORMAT, (6,)),
+    ]
+    assert [row.got for row in results[0].differences] == ["(nothing)"] and not results[0].notes
+
+
+def test_wrong_answer_and_crash_are_both_reported() -> None:
+    result, _ = explained(GETS, FaultyProgram(answers_of(Plain(), GETS), {8: ["x:ERR_KEY"]}, crash=41))
+    assert [(one.kind, one.lines) for one in result.violations] == [(Kind.READ_YOUR_WRITES, (8,)), (Kind.CRASH, (41,))]
+    assert {8, 41} <= dict(result.excerpt).keys()
+
+
+def test_hang_is_not_rerun() -> None:
+    assert explained(GETS, lambda _: RunResult(b"x:b\n", b"", "time"))[1] == 0
+
+
+def test_program_that_never_starts_is_rerun_once() -> None:
+    result, runs = explained(GETS, lambda _: RunResult(b"", b"SyntaxError: no\n", "ended", 1))
+    assert not located(result) and runs == 1
+
+
+@pytest.mark.parametrize("status", [1, -6])
+def test_crash_is_told_from_an_error_at_the_end_of_every_input(status: int) -> None:
+    def program(case: Case) -> RunResult:
+        error = b"KeyError: %d" % next(ports) if 9 in case.numbers else b"EOFError"
+        return RunResult(b"", TRACEBACK % error, "ended", status)
+
+    ports = count(8000)
+    assert located(explained(GETS, program)[0])[0].startswith("With line 9 ")
+
+
+def test_log_before_a_segmentation_fault_may_vary() -> None:
+    def program(case: Case) -> RunResult:
+        return FaultyProgram({}, crash=9)(case)._replace(stderr=b"a" * next(runs))
+
+    runs = count()
+    assert located(explained(GETS, program)[0])[0].startswith("With line 9 ")
+
+
+def crashing_at_random(rng: Random, buffer: int) -> Callable[[Case], RunResult]:
+    due = answers_of(Plain(), GETS)
+    return lambda case: FaultyProgram(due, crash=1 + int(rng.expovariate(1 / 40)), buffer=buffer)(case)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("buffer", [1, 4096])
+def test_random_crash_blames_no_line(buffer: int) -> None:
+    assert not any(located(explained(GETS, crashing_at_random(Random(seed), buffer))[0]) for seed in range(25))
+
+
+@pytest.mark.long
+def test_racing_gossip_blames_no_innocent_line() -> None:
+    """Each run gossips differently, and prints nothing instead of ERR_DEP."""
+
+    def program(case: Case) -> RunResult:
+        runs.append(answers := answers_of(RandomGossip(next(seeds)), case))
+        return FaultyProgram({line: got for line, got in answers.items() if "ERR_DEP" not in str(got)})(case)
+
+    seeds, blamed = count(), 0
+    for case in [*filter(is_long, ready_made())] * 2:
+        runs: list[dict[int, list[str]]] = []
+        result, _ = explained(case, program)
+        for line in result.violations[0].lines if located(result) else ():
+            assert "ERR_DEP" in str(runs[0][line]), (case.name, result.notes)
+            blamed += 1
+    assert blamed
+
+
+@pytest.mark.parametrize(
+    ("plan", "summary"),
+    [
+        ({"crash": 7, "status": 1}, 'Crash: KeyError: 5; File "master.py", line 9'),
+        ({"crash": 7}, "Crash: With line 7 (put 5 y b) added as the last command, it crashed."),
+        (
+            {"changed": {6: ["x:ERR_KEY"]}},
+            "Read Your Writes violated: Client 5 wrote x = a in line 5, then got ERR_KEY in line 6.",
+        ),
+    ],
+)
+def test_summary(plan: dict, summary: str) -> None:
+    program = FaultyProgram(answers_of(Plain(), GETS), **plan)
+    run = program(GETS)
+    assert summarize(explained(GETS, program)[0].violations[0], run._replace(stderr=run.stderr or b"log")) == summary
