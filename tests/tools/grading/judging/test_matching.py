@@ -160,7 +160,7 @@ def test_every_correct_output_works_without_keys() -> None:
 def test_answers_before_a_timeout_count() -> None:
     result = marked(CORRECT, ending="time")
     assert (result.correct, result.gained) == (False, 6)
-    assert result.notes == ("It timed out after 0 s and was killed.",)
+    assert result.notes == ("It exceeded the time limit of 10 s and was killed.",)
 
 
 # -- programs that crash ------------------------------------------------------------------------------------
