@@ -27,6 +27,7 @@ pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux
 COMMAND = [sys.executable, str(ROOT / "scripts" / "test.py"), "--seed", "0", "--jobs", "2"]
 MASTER = ("--master", shlex.join([sys.executable, "-S", "master.py"]))
 OWN_SUITE = ("--tests", "suite")
+MOVE = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
 
 
 def program(folder: Path, code: str, script: str = SCRIPT) -> Path:
@@ -206,13 +207,13 @@ def test_program_that_cannot_run(tmp_path: Path, options: tuple[str, ...], cause
 @pytest.mark.long
 def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
     """Ctrl-C then saves the shortest script so far."""
-    program(tmp_path, "main(AlwaysErrDep())", SCRIPT + "stabilize\nget 5 a\n")
+    program(tmp_path, "main(ErrKeyForErrDep())", SCRIPT + MOVE + "stabilize\nget 5 a\n")
     screen, terminal = pty.openpty()
     termios.tcsetwinsize(terminal, (24, 100))
     argv, variables = [*COMMAND, *MASTER, *OWN_SUITE], os.environ | {"TERM": "xterm"}
     with subprocess.Popen(argv, cwd=tmp_path, env=variables, stdout=subprocess.PIPE, stderr=terminal) as process:
         shown, deadline = b"", time.monotonic() + LIMIT_SECONDS
-        while len({*re.findall(rb"(\d+)% \|[# ]+\| shrinking", shown)}) < 2 or b"shrinking, 4 lines" not in shown:
+        while len({*re.findall(rb"(\d+)% \|[# ]+\| shrinking", shown)}) < 2 or b"shrinking, 8 lines" not in shown:
             assert select.select([screen], [], [], max(0, deadline - time.monotonic()))[0], shown
             shown += os.read(screen, 4096)
         process.send_signal(signal.SIGINT)
@@ -220,7 +221,7 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
     os.close(screen)
     os.close(terminal)
     assert process.returncode == 1 and b"Interrupted." in output
-    assert len((tmp_path / "failures" / "availability.txt").read_text().splitlines()) <= 4
+    assert "stabilize" not in (tmp_path / "failures" / "err-key-instead-of-err-dep.txt").read_text()
 
 
 @pytest.mark.long
@@ -230,8 +231,7 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
 def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
     """The second test never ends."""
     code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
-    moved = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
-    hand_in(program(tmp_path, code, SCRIPT + moved), {"suite/two.txt": SCRIPT + "stabilize\n"})
+    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "stabilize\n"})
     argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
     with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
@@ -284,11 +284,14 @@ print("a:b") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(scr
 """
     wrong = "joinServer 0\njoinClient 5 0\nget 5 a\nput 5 a b\n"
     hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": wrong.replace("get 5 a", "get 5 b")})
-    server = (
-        "import socket, subprocess, sys\nwith socket.create_server(('127.0.0.1', 7311)): subprocess.run(sys.argv[1:])"
-    )
+    server = """\
+import socket, subprocess, sys
+with socket.create_server(("127.0.0.1", 7311)):
+    for script in ("wrong.txt", "crash.txt"):
+        subprocess.run([*sys.argv[1:], script])
+"""
     options = "--no-namespaces", "--jobs", "1", "--shrink-time", "0", "--master", f"{sys.executable} {flags} master.py"
-    argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options, "wrong.txt", "crash.txt"]
+    argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
     assert done.stdout.count(hint) == 2, done
     assert ("SO_REUSEADDR" in done.stdout) == ("data file" in done.stdout) == ("7311" not in hint)

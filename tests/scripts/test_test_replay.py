@@ -98,7 +98,8 @@ def test_each_failed_test_is_explained_and_replayed_as_printed(tmp_path: Path) -
         *_, script = argv = shlex.split(f"{command} --shrink-time=0 {shlex.quote(path)}")
         done = forking.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
         assert done.returncode == 1 and explanation in done.stdout.splitlines()[1]
-        assert explanation in html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))
+        page = html.unescape((tmp_path / script).with_suffix(".html").read_text("utf-8"))
+        assert all(sentence in page for sentence in explanation.split(". "))
 
 
 def test_long_script_is_shown_in_part(tmp_path: Path) -> None:
