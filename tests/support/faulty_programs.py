@@ -102,17 +102,20 @@ class FaultyProgram:
         for choices in re.findall(r"If only one line is wrong, it is (.*?\))\.(?: |$)", text):
             if len(faults + lost) == 1 and faults and not self._is_among(faults[0], choices):
                 yield "the only wrong line is another"
-        for line, outcome in re.findall(r"With line (\d+) \(.*?\) added as the last command, it (.*?)\. [TW]", text):
-            quoted = re.findall(r"'(.*?)(?:\.\.\.)?'", outcome)
-            printed = [*zip(self.printed(int(line))[:3], quoted, strict=False)]
-            is_quoted = len(quoted) == len(self.printed(int(line))[:3]) and all(a.startswith(b) for a, b in printed)
-            if not (int(line) == self.crash if outcome == "crashed" else int(line) in faults and is_quoted):
-                yield f"line {line} is innocent"
+        yield from self._false_about_reruns(text)
         if not self.crash and not self.fails_at_exit and any(one.kind is Kind.CRASH for one in result.violations):
             yield "it didn't crash"
         if self.crash and self.status < 0 and lost and "may have got further" not in text:
             yield "lost output isn't mentioned"
         yield from self._false_about_guarantees(case, result) if result.violations else ()
+
+    def _false_about_reruns(self, text: str) -> Iterator[str]:
+        for line, outcome in re.findall(r"With line (\d+) \(.*?\) added as the last command, it (.*?)\. [TW]", text):
+            quoted = re.findall(r"'(.*?)(?:\.\.\.)?'", outcome)
+            printed = [*zip(self.printed(int(line))[:3], quoted, strict=False)]
+            is_quoted = len(quoted) == len(self.printed(int(line))[:3]) and all(a.startswith(b) for a, b in printed)
+            if not (int(line) == self.crash if outcome == "crashed" else int(line) in self.changed and is_quoted):
+                yield f"line {line} is innocent"
 
     def _is_among(self, line: int, choices: str) -> bool:
         quoted = re.findall(r"'(.*?)(?:\.\.\.)?'", choices)
@@ -120,7 +123,7 @@ class FaultyProgram:
         return is_quoted or f"answer to line {line} " in choices
 
     def _false_about_guarantees(self, case: Case, result: Mark) -> Iterator[str]:
-        for line, got in [*((row.line, row.got) for row in result.differences)]:
+        for line, got in ((row.line, row.got) for row in result.differences):
             if got != ("\n".join(self.printed(line)) or "(nothing)"):
                 yield f"the answer to line {line} is misquoted"
         for witness in (one for one in result.violations if one.line):

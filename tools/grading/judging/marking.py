@@ -216,7 +216,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
     answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
-    if ends_early and (lost := describe_lost_output(run)):
+    if differences and (lost := describe_lost_output(run)):
         notes.insert(1, lost)
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:

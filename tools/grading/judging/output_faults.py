@@ -100,7 +100,7 @@ def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator
         others = case.questions[:number] + case.questions[number + 1 :]
         if question.key and is_valid(replace(case, questions=others), lines, cut_off):
             yield f"a missing answer to {name_line(case, question.line)}", question.line
-    for position, line in enumerate(lines[: divisions.furthest + 1]):
+    for position, line in enumerate(lines):
         before, after = lines[:position], lines[position + 1 :]
         if divisions.is_well_formed:
             if before[-1:] == [line] and is_valid(case, before + after, cut_off):

@@ -269,9 +269,13 @@ def _without_choices(timeline: RunTimeline, case: Case) -> RunTimeline:
     hidden = {number for number, done in enumerate(timeline.operations) if done.line in free}
     asked = {answer.event for number in hidden for answer in timeline.operations[number].asked}
     events = [replace(event, kind="called") if at in asked else event for at, event in enumerate(timeline.events)]
-    return replace(
-        timeline, events=events, messages=[one for one in timeline.messages if hidden.isdisjoint(one.operations)]
-    )
+    is_server = [timeline.processes[event.process].startswith("server") for event in events]
+    messages = [
+        one
+        for one in timeline.messages
+        if hidden.isdisjoint(one.operations) or not (is_server[one.sent] or is_server[one.received])
+    ]
+    return replace(timeline, events=events, messages=messages)
 
 
 def _store_label(command: str, answer: str) -> str:

@@ -100,8 +100,9 @@ def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool
     test = case(script, check=check)
     program = FaultyProgram({question.line: store for question, store in zip(test.questions, stores, strict=True)})
     differences = explained(test, program)[0].differences
-    lost = lost[:1] if check == "guarantees" else lost  # Only the first violation is reported.
-    assert [wrong.got.split() for wrong in differences] == stores[5 : 5 + len(lost)]
+    first = int(check == "guarantees" and has_gossip)  # Until the next store, another division is valid.
+    lost = lost[first : first + 1] if check == "guarantees" else lost  # Only one violation is reported.
+    assert [wrong.got.split() for wrong in differences] == stores[5 + first : 5 + first + len(lost)]
     assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
 
 

@@ -66,11 +66,13 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
 
 
-@pytest.mark.parametrize(("script", "arrows"), [(SCRIPT, 3), (SCRIPT.replace("breakConnection 5 0\n", ""), 2)])
+@pytest.mark.parametrize(
+    ("script", "arrows"), [(SCRIPT, 3), (SCRIPT.replace("breakConnection 5 0\n", ""), 2)], ids=["one", "two"]
+)
 def test_diagram_shows_a_request_only_if_the_client_has_one_server(tmp_path: Path, script: str, arrows: int) -> None:
     path = page(tmp_path / "tests", "a:old\na:new\n", "#: check = 'guarantees'\n" + script)
     lines = ElementTree.fromstring(path.read_bytes()).iter("{http://www.w3.org/2000/svg}line")
-    assert sum(line.get("stroke") == BLUE for line in lines) == 2 * arrows  # with their replies
+    assert sum(line.get("stroke") == BLUE for line in lines) == 2 * (3 + arrows)  # with the master's, and all replies
     assert "a:new or a:ERR_DEP would have been right" in text_of(path)
 
 
