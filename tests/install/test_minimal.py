@@ -59,7 +59,7 @@ def test_bug_search(python: str, tmp_path: Path) -> None:
     daadkvs = [*in_folder, python, str(tmp_path / "scripts" / "subcommands.py")]
     with Terminal(tmp_path, "test", "--master", "cat", str(SCRIPT), program=daadkvs) as terminal:
         terminal.end("")
-        assert b"Found 1 kind of failure in 1 script:" in terminal.raw
+        assert b"Found failures in 1 of 1 script." in terminal.raw
 
 
 @pytest.mark.parametrize("options", [[], ["--orphans"]], ids=["all", "orphans"])

@@ -72,7 +72,7 @@ def replay(project: Path, *options: str, **variables: str) -> subprocess.Complet
 
 def assert_finds_bug(done: subprocess.CompletedProcess[str]) -> None:
     assert (done.returncode, done.stderr) == (1, "")
-    assert "a:ERR_KEY" in done.stdout and "Found 1 kind of failure" in done.stdout
+    assert "a:ERR_KEY" in done.stdout and "Found failures in 1 of 1 script" in done.stdout
 
 
 @pytest.mark.parametrize(
