@@ -27,7 +27,7 @@ class SearchReport:
         """Save failures in *folder*. *replay_command* lacks only the path of a script."""
         self.runs: Counter[Source] = Counter()
         self.failures: Counter[Source] = Counter()
-        self.save_error = ""  # the first one
+        self.save_error = ""
         self._folder = folder
         self._replay_command = replay_command
         self._first: Finding | None = None  # the failure to fix first
@@ -83,7 +83,7 @@ class SearchReport:
         try:
             return finding._replace(path=str(save(finding, self._folder, name)))
         except OSError as error:
-            self.save_error = self.save_error or f"{error.filename or self._folder}: {error.strerror}"
+            self.save_error = f"{self._folder}: {error.strerror}"
             return finding
 
 

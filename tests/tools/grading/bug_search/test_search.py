@@ -62,7 +62,7 @@ def test_random_scripts_have_their_own_time(report: SearchReport) -> None:
     with searching(report, CORRECT) as search:
         assert search.run_trivial_script()
         search.run_random(islice(random_scripts(0), 5), 1e-9)
-    assert report.runs["random script"] == 1
+    assert [*report.summary(7)] == ["Found no violation in 1 random script (--seed 7)."]
 
 
 def test_only_the_first_random_failure_of_a_kind_is_saved(report: SearchReport, tmp_path: Path) -> None:
@@ -126,6 +126,31 @@ def test_signal_during_the_reruns_loses_no_failure(report: SearchReport, tmp_pat
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("last_run", "saved"), [("*", {"test"}), ("'joinServer 0'", {"test", "crash"})])
+def test_signal_keeps_what_shrinking_has_gained(
+    report: SearchReport, tmp_path: Path, last_run: str, saved: set
+) -> None:
+    """The signal comes at the first candidate, or when the script has lost a server."""
+    with stopped_by_program() as stop:
+        shell = f"""
+            script=$(cat)
+            case $script in {last_run}) test -e "$1/failures/test.txt" && {stop} ;; esac
+            case $script in *stabilize) kill -9 $$ ;; esac"""
+        with searching(report, shell, str(tmp_path)) as search:
+            search.run_suite([case("test", "joinServer 0; joinServer 1; stabilize")])
+    assert {path.stem for path in tmp_path.glob("failures/*.txt")} == saved
+
+
+@pytest.mark.long
+def test_answer_that_a_rerun_has_measured_is_shown(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
+    """The output alone doesn't show which of the two stores is empty."""
+    script = "joinServer 0; joinServer 1; joinClient 5 0; put 5 x v1; stabilize; printStore 0; printStore 1"
+    with searching(report, "sed -n 's/^printStore 0/x:v1/p'", shrink_seconds=0) as search:
+        search.replay([case("test", script)])
+    assert "\n>  7  printStore 1     (nothing)\n" in capsys.readouterr().out
+
+
+@pytest.mark.long
 def test_signal_discards_a_shrunk_hang_that_had_only_brief_runs(report: SearchReport, tmp_path: Path) -> None:
     """The signal comes when the script has lost a server, and is about to lose its stabilize."""
     script = replace(case("test", "joinServer 0; joinServer 1; stabilize"), settings=replace(SETTINGS, timeout=0.5))
@@ -180,16 +205,32 @@ def test_debug_line_is_not_listed_as_a_wrong_answer(report: SearchReport, capsys
     assert "violated" not in printed and "printStore 1\n" in printed
 
 
-def test_failures_are_listed_if_they_cannot_be_saved(
-    report: SearchReport, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    (tmp_path / "failures").touch()
+@pytest.mark.long
+def test_wrong_answer_in_the_trivial_script_is_shrunk(report: SearchReport, tmp_path: Path) -> None:
+    with searching(report, r"sed -n 's/^get 5 x/x:ERR_DEP/p'", shrink_seconds=0) as search:
+        assert search.run_trivial_script()
+    assert len([*tmp_path.glob("failures/*.txt")]) == 2
+
+
+@pytest.mark.long
+def test_only_a_saved_script_gets_a_header(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
+    """A replay must cite the lines of the file that it was given."""
+    failing = replace(case("a.txt", "joinServer 0; joinClient 5 0; get 5 x"), settings=replace(SETTINGS, durable=True))
+    with searching(report, r"sed -n 's/^get 5 x/x:ERR_DEP/p'", shrink_seconds=0) as search:
+        search.replay([case("passes.txt", "joinServer 0"), failing])
+        assert capsys.readouterr().out.startswith(
+            "Availability violated in a.txt\nClient 5 got ERR_DEP for x in line 3"
+        )
+        assert [*report.summary(0)] == ["Found failures in 1 of 2 scripts.", "Fix this one first: replay a.txt"]
+        search.run_suite([failing])
+    assert "a.txt.txt: Availability violated: Client 5 got ERR_DEP for x in line 4" in capsys.readouterr().out
+
+
+@pytest.mark.long
+def test_second_failure_of_a_run_is_shrunk_too(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
     with searching(report, "sed -n 's/^get 5 x/x:ERR_DEP/p'; kill -9 $$", shrink_seconds=0) as search:
-        search.run_suite([case(name, "joinServer 0; joinClient 5 0; get 5 x") for name in "ab"])
-    printed = "\n".join([capsys.readouterr().out, *report.summary(0)])
-    assert printed.startswith("Availability violated in a\n") and "\nAlso: Crash: " in printed
-    assert "\n  b: Availability" in printed and "\n  a (after shrinking): Crash" in printed
-    assert "Fix this" not in printed and report.save_error == f"{tmp_path / 'failures'}: File exists"
+        search.run_suite([case("a", "joinServer 0; joinClient 5 0; get 5 x")])
+    assert "crash.txt (after shrinking): Crash" in capsys.readouterr().out
 
 
 @pytest.mark.long
@@ -214,7 +255,7 @@ def test_no_pattern_that_leaves_answers_wrong(report: SearchReport, capsys: pyte
     with searching(report, f"{CORRECT} | sed 's/^/> /; s/v1/v2/'; seq 3 >&2") as search:
         assert not search.run_trivial_script()
     text = capsys.readouterr().out
-    assert "Expected on stdout: one line key:value" in text
+    assert "Expected on stdout: one line key:value" in text and "after shrinking" not in text
     assert "\n>     > x:ERR_KEY\n" in text and "End of stderr:\n      1\n      2\n      3" in text
 
 

@@ -134,6 +134,18 @@ SAMPLES = {
         ["Error: outer", "at Object.<anonymous> (master.js:1:7)", "[cause]: TypeError: inner"],
     ),
     "a string thrown in Node.js": (NODE_TEXT, ["no such server"]),
+    "an old Rust": (
+        "thread 'main' panicked at 'no', a.rs:1:2\nnote: run with\n",
+        ["thread 'main' panicked at 'no', a.rs:1:2"],
+    ),
+    "Rust's message is an error": (
+        "thread 'main' panicked at a.rs:1:2:\nError: no\n",
+        ["thread 'main' panicked at a.rs:1:2:", "Error: no"],
+    ),
+    "a taken port in Java": (
+        "java.lang.Error\nCaused by: Address already in use\n",
+        ["java.lang.Error", "Caused by: Address already in use"],
+    ),
     "Python on Fedora": (FEDORA, ["queue.Full", 'File "master.py", line 4']),
     "C++": (CPP, [line.strip() for line in CPP.splitlines()]),
     "a compiler": (
@@ -177,6 +189,11 @@ def python(folder: Path, program: str) -> bytes:
     path.write_text(program)
     done = subprocess.run([sys.executable, str(path)], stdin=subprocess.DEVNULL, capture_output=True, check=False)
     return done.stderr.replace(str(path).encode(), b"master.py")
+
+
+def test_taken_port_is_quoted_even_if_it_is_only_logged() -> None:
+    notes = notes_of_stderr(RunResult(b"", b"bind: Address already in use\ngiving up\n", "ended", 1))
+    assert notes[1:] == ["First error on stderr: bind: Address already in use.", "End of stderr: giving up"]
 
 
 def test_last_traceback_and_own_frame(tmp_path: Path) -> None:

@@ -1,0 +1,103 @@
+"""What the report prints about given runs."""
+
+from pathlib import Path
+
+import pytest
+
+from tools.grading.bug_search.descriptions import describe, details
+from tools.grading.bug_search.finding import Finding
+from tools.grading.bug_search.report import SearchReport
+from tools.grading.bug_search.runner import evaluate
+from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.suite import make_case
+from tools.grading.running.program import RunResult
+
+GET = "joinServer 0; joinClient 5 0; get 5 x"
+KILLED = RunResult(b"", b"", "ended", -9)
+
+
+def finding(run: RunResult = KILLED, script: str = GET, name: str = "a") -> Finding:
+    trial = evaluate(make_case(name, script.encode().split(b"; "), CaseSettings(check="guarantees")), run)
+    return Finding(trial.kinds[0], trial)
+
+
+def outline(printed: str, folder: Path) -> list[str]:
+    """Reduce a report to its headings, its list and the commands that are joinServers."""
+    lines = printed.replace(f"{folder}/", "").splitlines()
+    return [line.partition(": It ")[0] for line in lines if line and not line.startswith(("It ", "   2", "   3"))]
+
+
+@pytest.mark.parametrize(("shrunk", "shown"), [(GET, []), ("joinServer 1", ["   1  joinServer 1"])])
+def test_first_failure_in_full_and_a_line_for_each_other(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], shrunk: str, shown: list[str]
+) -> None:
+    report = SearchReport(tmp_path, "replay")
+    report.runs["test"] = 4
+    report.add_failure(finding(), "test")
+    report.add_shrunk(finding(script=shrunk), is_first=True)
+    report.add_failure(finding(name="b"), "test")
+    report.add_shrunk(finding(script="joinServer 2", name="b"), is_first=False)
+    assert outline(capsys.readouterr().out, tmp_path) == [
+        "Crash in a, saved as a.txt",
+        "   1  joinServer 0",
+        "Crash after shrinking, saved as crash.txt",
+        *shown,
+        "Fix this one first: replay crash.txt",
+        "Other failures:",
+        "  b.txt: Crash",
+        "  crash-2.txt (after shrinking): Crash",
+    ]
+    assert [*report.summary(0)] == [
+        "Found failures in 2 of 4 tests.",
+        f"Fix this one first: replay {tmp_path}/crash.txt",
+    ]
+
+
+def test_failures_that_cannot_be_saved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "file").touch()
+    report = SearchReport(tmp_path / "file" / "folder", "replay")
+    report.add_failure(finding(), "trivial script")
+    report.add_failure(finding(name="b"), "test")
+    report.add_shrunk(finding(name="b"), is_first=False)
+    listed = ["Other failures:", "  b: Crash", "  b (after shrinking): Crash"]
+    assert outline(capsys.readouterr().out, tmp_path) == ["Crash in a", "   1  joinServer 0", *listed]
+    assert [*report.summary(0)] == ["Found failures in the trivial script."]
+    assert report.save_error == f"{tmp_path}/file/folder: Not a directory"
+
+
+def test_replayed_script_is_not_saved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    SearchReport(tmp_path, "replay").add_failure(finding(), "script")
+    assert capsys.readouterr().out.startswith("Crash in a\n") and not any(tmp_path.iterdir())
+
+
+def test_summary_without_failures(tmp_path: Path) -> None:
+    report = SearchReport(tmp_path, "replay")
+    assert [*report.summary(7)] == ["Found no violation."]
+    report.runs.update({"test": 2, "random script": 1})
+    assert [*report.summary(7)] == ["Found no violation in 2 tests and 1 random script (--seed 7)."]
+
+
+def test_crash_after_a_wrong_output_is_mentioned() -> None:
+    _, _, *remarks = describe(finding(KILLED._replace(stdout=b"x:ERR_DEP\n")), "")
+    assert remarks == ["Also: Crash: It was killed by signal 9 (killed)."]
+
+
+@pytest.mark.parametrize(
+    ("run", "is_shown"),
+    [
+        (KILLED._replace(stderr=b"1\n2\n"), True),
+        (KILLED._replace(stderr=b"1\n"), False),
+        (RunResult(b"x:ERR_DEP\n", b"1\n2\n", "ended"), False),
+    ],
+)
+def test_stderr_is_shown_if_it_may_explain_more(run: RunResult, is_shown: bool) -> None:
+    assert ("End of stderr:" in details(finding(run))) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("stdout", "ends"),
+    [(b"x:ERR_KEY\ny:ERR_DEP\n", ["x:ERR_KEY", "y:ERR_DEP"]), (b"x:ERR_KEY\ny:ERR_KEY\nbye\n", ["x", "y"])],
+)
+def test_answers_are_shown_unless_the_format_is_wrong(stdout: bytes, ends: list[str]) -> None:
+    lines = details(finding(RunResult(stdout, b"", "ended"), f"{GET}; get 5 y"))
+    assert [line.split()[-1] for line in lines if " get 5 " in line] == ends
