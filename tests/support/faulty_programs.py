@@ -17,10 +17,10 @@ from tools.grading.running.program import RunResult
 TRACEBACK = b'Traceback (most recent call last):\n  File "master.py", line 9\n%s\n'
 
 
-def explained(case: Case, program: Callable[[Case], RunResult]) -> tuple[Mark, int]:
-    """Mark a program's run, and let it do all reruns. Return the mark and their number."""
+def explained(case: Case, program: Callable[[Case], RunResult], given: Mark | None = None) -> tuple[Mark, int]:
+    """Mark a program's run, unless a mark is *given*, and do all reruns. Return the mark and their number."""
     run, count = program(case), 0
-    search = PrefixSearch(case, run, mark(case, run))
+    search = PrefixSearch(case, run, given or mark(case, run))
     prefixes = search.reruns()
     with suppress(StopIteration):
         prefix = next(prefixes)

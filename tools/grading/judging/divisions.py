@@ -138,7 +138,7 @@ class Divisions:
         """Return a lower bound of the lines that must be added, removed or replaced to get the right format."""
         costs = list(range(len(self.pairs) + 1))  # of the questions so far, by the position at which they end
         for question in self._case.questions:
-            before, costs = costs, [costs[0] + bool(question.key and not self.is_cut_off_at(0))]
+            before, costs = costs, [costs[0] + bool(question.key)]
             stores = deque([(costs[0], self._limits[0])])  # the cost and the limit of a store's starts, ascending
             for end, (key, _) in enumerate(self.pairs, 1):
                 extra = costs[-1] + 1

@@ -43,7 +43,7 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
     violation, answers, unanswered = None, {}, 0
     if reading := valid_reading(case, divisions):
         answers, unanswered = divisions.agreed_answers(divisions.ends), reading.unanswered
-    elif output.cut_off and divisions.is_well_formed:
+    elif divisions.is_well_formed:
         unanswered = Divisions(case, output.answers, cut_off=False).unreached
     if output.noise:  # A dying program may print anything.
         violation = None if output.cut_off else describe_noise(case, output, output.noise)
@@ -56,8 +56,8 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
 def with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line]) -> RunViolation:
     """If a witness ends in a get, add what that could have printed after the *earlier* lines of output."""
     key, start = case.commands[witness.line].key, case.start(case.numbers.index(witness.line) + 1)
-    puts = [command.value for command in start.commands.values() if command.name == "put" and command.key == key]
-    lines = [key + b":" + value for value in dict.fromkeys([*reversed(puts), *ERRORS])] if key else []
+    values = [command.value for command in start.commands.values() if command.key == key]
+    lines = [key + b":" + value for value in dict.fromkeys([*reversed(values), *ERRORS])] if key else []
     right = [printable(line) for line in lines if is_valid(start, [*earlier, (key, line)])]
     sentence = f" After the earlier answers, {_either(right)} would have been right in line {witness.line}."
     return witness._replace(message=witness.message + sentence) if right else witness
@@ -83,11 +83,10 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
     message = "However the output is divided into answers, it violates a guarantee."
     if repairs:
         message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."
-    if witness := witness or find_witness(case, divisions.agreed_reads(divisions.natural_division())):
-        message += f" One possible division violates {witness.kind.value}: {witness.message}"
-        lines += witness.lines
-    evidence = witness.evidence if witness else ()
-    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})), evidence=evidence)
+    if example := find_witness(case, divisions.agreed_reads(divisions.natural_division())):
+        message += f" One possible division violates {example.kind.value}: {example.message}"
+        lines += example.lines
+    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})))
 
 
 def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator[tuple[str, int]]:

@@ -113,20 +113,19 @@ def _minimal_witness(case: Case, reads: list[Access], last: int) -> list[Access]
 
 def _supporting_commands(case: Case, witness: list[Access]) -> list[int]:
     """Return the lines of the puts whose values a witness shows, and of the stabilizes that its violation needs."""
-    before = {line: command for line, command in case.commands.items() if line < witness[-1].line}
     puts = [
         line
-        for line, command in before.items()
+        for line, command in case.commands.items()
         if any(line < read.line and (command.key, command.value) == (read.key, read.value) for read in witness)
     ]
-    stabilizes = [line for line, command in before.items() if command.name == "stabilize"]
+    stabilizes = [line for line, command in case.commands.items() if command.name == "stabilize"]
     return puts + _minimal(stabilizes, lambda some: bool(first_violation(case, witness, {*stabilizes} - {*some})))
 
 
 def _minimal[Item](items: list[Item], suffices: Callable[[list[Item]], bool]) -> list[Item]:
     """Return a minimal subset that suffices, given that all items together do. Earlier items are preferred."""
     needed: list[Item] = []
-    while items and not suffices(needed):
+    while not suffices(needed):
         # The shortest prefix that suffices can't do without its last item.
         index = bisect_left(range(len(items) - 1), True, key=lambda last: suffices(needed + items[: last + 1]))
         needed.append(items[index])

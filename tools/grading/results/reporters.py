@@ -87,10 +87,7 @@ def text(result: SubmissionResult) -> Iterator[str]:
             yield f"{head}  the same error as in {one_line(first.case.name)}"
             continue
         yield f"{head}  {summary(item)}"
-        if not item.passed:
-            yield from (f"          {line}".rstrip() for line in failure_details(item))
-        else:
-            yield from (f"          {one_line(note)}" for note in item.shown.notes)
+        yield from (f"          {line}".rstrip() for line in failure_details(item))
 
 
 def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
@@ -134,7 +131,7 @@ def summary(result: CaseResult) -> str:
 
 
 def failure_details(result: CaseResult) -> Iterator[str]:
-    """Yield the lines that describe why a test failed."""
+    """Yield the lines that describe why a test failed. A test that passed may have notes too."""
     mark = result.shown
     for note in mark.notes:
         yield one_line(note)

@@ -1,10 +1,12 @@
 """What is said about a wrong output before any rerun."""
 
 import pytest
-from support.cases import CORRECT, marked
+from support.cases import CORRECT, case, marked
 
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
-from tools.grading.judging.marking import TIE
+from tools.grading.judging.marking import TIE, mark
+from tools.grading.judging.verdict import check_run
+from tools.grading.running.program import RunResult
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
@@ -102,7 +104,42 @@ def test_store_with_a_disputed_end_is_not_quoted() -> None:
     script = START + b"put 5 y b\nstabilize\nput 5 x a\nprintStore 1\nprintStore 1"
     result = marked(b"x:a\n", script=script, check="guarantees")
     assert [one.kind for one in result.violations] == [Kind.CONVERGENCE] and not result.differences
-    assert result.notes[0].startswith("Server 1 had no y in line 7")
+    assert result.notes[0].startswith("Server 1 had no y in line 7") and result.notes[0].endswith("to server 1.")
+
+
+def test_key_that_either_store_may_lack_is_blamed_on_neither() -> None:
+    """Nor is the last store blamed, which the hang has cut off."""
+    script = START + b"put 5 x a\nstabilize\nprintStore 0\nprintStore 1\nget 5 z\nprintStore 0"
+    assert marked(b"x:a\nz:ERR_KEY\n", "time", script, check="guarantees").violations[0].kind is Kind.UNCLEAR
+
+
+def test_single_cause_needs_every_answer() -> None:
+    """Either store may have printed y:b, and that may be wrong too."""
+    script = (
+        START
+        + b"joinClient 6 1\nput 5 x a\nput 5 x c\nget 6 x\nget 6 x\nput 5 y b\nget 5 z\nprintStore 1\nprintStore 1"
+    )
+    (violation,) = marked(b"x:c\nx:a\nz:ERR_KEY\ny:b\n", script=script, check="guarantees").violations
+    assert violation.kind is Kind.MONOTONIC_READS and "ignored" not in violation.message
+
+
+def test_answers_of_a_malformed_output_are_unknown() -> None:
+    assert not check_run(case(check="guarantees"), RunResult(CORRECT + b"b:big\n", b"", "ended")).answers
+
+
+@pytest.mark.parametrize(
+    ("output", "status", "kinds", "unanswered"),
+    [
+        (b"a:ERR_KEY\n", 1, [Kind.READ_YOUR_WRITES, Kind.CRASH], 9),
+        (b"a:red\n" + CORRECT, 1, [Kind.FORMAT], 0),
+        (b"a:red\nAborting\n", -6, [Kind.CRASH], 9),
+        (b"c:ERR_KEY\n", -6, [Kind.FORMAT, Kind.CRASH], 0),
+    ],
+)
+def test_faults_before_a_crash(output: bytes, status: int, kinds: list[Kind], unanswered: int) -> None:
+    violations = mark(case(check="guarantees"), RunResult(output, b"", "ended", status)).violations
+    assert [one.kind for one in violations] == kinds and violations[-1].unanswered == unanswered
+    assert "At least one line" in violations[0].message or Kind.FORMAT not in kinds
 
 
 @pytest.mark.parametrize(

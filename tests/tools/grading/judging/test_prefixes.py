@@ -1,5 +1,6 @@
 """Reruns name the command at fault, and claim nothing false. The oracle knows what each command really printed."""
 
+from collections import Counter
 from collections.abc import Callable
 from itertools import count
 from random import Random
@@ -12,7 +13,7 @@ from support.ready_made import answers_of, marked, ready_made
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
-from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import RERUN, Mark, mark, summarize
 from tools.grading.running.program import RunResult
 
@@ -124,6 +125,108 @@ def test_wrong_answer_and_crash_are_both_reported() -> None:
     result, _ = explained(GETS, FaultyProgram(answers_of(Plain(), GETS), {8: ["x:ERR_KEY"]}, crash=41))
     assert [(one.kind, one.lines) for one in result.violations] == [(Kind.READ_YOUR_WRITES, (8,)), (Kind.CRASH, (41,))]
     assert {8, 41} <= dict(result.excerpt).keys()
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_wrong_value_takes_two_reruns_and_keeps_its_mark(check: str) -> None:
+    case = make_case(b"\n".join(GETS.script), check=check)
+    program = FaultyProgram(answers_of(Plain(), case), {8: ["x:ERR_KEY"]})
+    assert explained(case, program) == (mark(case, program(case)), 2)
+
+
+def test_both_answers_of_a_contradiction_are_measured() -> None:
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
+    case, program = make_case(script, check="guarantees"), FaultyProgram({7: ["x:b"], 8: ["x:a"]})
+    assert explained(case, program) == (mark(case, program(case)), 2)
+
+
+def test_answer_that_only_the_expected_outputs_forbid_is_the_first_fault() -> None:
+    case = make_case(START + b"put 5 x a\nput 5 y b\nprintStore 0\nput 5 z c")
+    assert not located(explained(case, FaultyProgram({7: ["y:b", "x:a"], 8: ["hello"]}))[0])
+
+
+def test_fault_is_found_before_the_reruns_differ() -> None:
+    reruns = FaultyProgram(DUE, {8: [], 12: ["x:ERR_KEY"]})
+    original = FaultyProgram(DUE, {8: [], 50: []})
+    assert located(explained(GETS, original_and_reruns(original, reruns))[0])[0].startswith("With line 8 ")
+
+
+def test_program_that_prints_nothing() -> None:
+    assert located(explained(GETS, FaultyProgram({}))[0])[0].startswith("With line 6 ")
+
+
+def test_line_before_the_first_command_is_blamed_on_none() -> None:
+    assert not located(explained(GETS, lambda _: RunResult(b"ready\n", b"", "ended"))[0])
+
+
+def test_invalid_line_is_not_blamed() -> None:
+    case = make_case(START + b"nonsense\nget 5 x", check="guarantees", errors=True)
+    assert not located(explained(case, FaultyProgram({}, crash=5))[0])
+
+
+def scripted(*programs: Callable[[Case], RunResult]) -> Callable[[Case], RunResult]:
+    """Behave like the first program whenever a script is new, then like the second, and so on."""
+    runs: Counter[int] = Counter()
+
+    def program(case: Case) -> RunResult:
+        runs[len(case.script)] += 1
+        return programs[min(runs[len(case.script)], len(programs)) - 1](case)
+
+    return program
+
+
+def original_and_reruns(original: FaultyProgram, reruns: Callable[[Case], RunResult]) -> Callable[[Case], RunResult]:
+    return lambda case: original(case) if len(case.script) == len(GETS.script) else reruns(case)
+
+
+DUE = answers_of(Plain(), GETS)
+OMITS, CRASHES = FaultyProgram(DUE, {8: []}), FaultyProgram(DUE, crash=9)
+UNRELIABLE = {
+    "an omission that isn't repeated": lambda: scripted(OMITS, OMITS, OMITS, FaultyProgram(DUE)),
+    "a crash that isn't repeated": lambda: scripted(CRASHES, CRASHES, CRASHES, FaultyProgram(DUE)),
+    "a crash after other output": lambda: original_and_reruns(CRASHES, FaultyProgram(DUE, crash=7)),
+    "another output": lambda: original_and_reruns(OMITS, FaultyProgram(DUE, {6: ["hello"]})),
+    "a rerun that dies of a signal": lambda: original_and_reruns(OMITS, lambda _: RunResult(b"", b"", "ended", -11)),
+    "a rerun that fails": lambda: original_and_reruns(OMITS, FaultyProgram(DUE, crash=6, status=1)),
+    "a rerun that hangs": lambda: original_and_reruns(OMITS, lambda _: RunResult(b"", b"", "time")),
+    "a rerun that prints less": lambda: original_and_reruns(
+        OMITS, lambda case: FaultyProgram(DUE)(case.start(0 if len(case.script) > 6 else 6))
+    ),
+}
+
+
+@pytest.mark.parametrize("name", UNRELIABLE)
+def test_unreliable_reruns_blame_no_line(name: str) -> None:
+    assert not located(explained(GETS, UNRELIABLE[name]())[0])
+
+
+def test_violation_that_is_not_repeated_decides_nothing() -> None:
+    case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 0", check="guarantees")
+    program = scripted(FaultyProgram({6: ["x:a"]}), FaultyProgram({6: ["x:a"], 7: ["x:a"]}))
+    assert [one.kind for one in explained(case, program)[0].violations] == [Kind.UNCLEAR]
+
+
+def test_store_of_bare_values_proves_no_violation() -> None:
+    script = START + b"put 5 x a\nput 5 y a\nprintStore 0\nget 5 x"
+    case = make_case(script, check="guarantees", pattern="^(?P<value>.*)$")
+    program = FaultyProgram({7: ["a", "a"], 8: ["ERR_KEY"]})
+    assert explained(case, program)[0] == mark(case, program(case))
+
+
+def test_other_notes_and_findings_are_kept() -> None:
+    result, _ = explained(GETS, lambda case: FaultyProgram(DUE, {7: ["hello"]}, crash=9)(case))
+    assert [(one.kind, one.lines) for one in result.violations] == [(Kind.FORMAT, (7,)), (Kind.CRASH, (9,))]
+    result, _ = explained(GETS, FaultyProgram(DUE, {7: ["hello"]}))
+    assert len(result.notes) == len({*result.notes}) == 5 and result.notes[-1] in result.advice
+    assert result.violations[0].message.endswith("is not an answer of the form key:value.")
+
+
+def test_unexpected_output_is_not_checked_against_the_guarantees() -> None:
+    """The bug search reports a difference from the expected output as such a violation."""
+    case = make_case(START + b"put 5 x a\nget 5 x")
+    program = FaultyProgram({6: ["x:ERR_KEY"]})
+    before = mark(case, program(case))._replace(violations=(RunViolation(Kind.UNEXPECTED, 6, ""),), differences=())
+    assert explained(case, program, before)[0] == before
 
 
 def test_hang_is_not_rerun() -> None:

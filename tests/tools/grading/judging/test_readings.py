@@ -72,6 +72,13 @@ def test_answers_without_keys() -> None:
     settings = {"check": "guarantees", "pattern": "^(?P<value>.*)$"}
     assert marked(b"red\nbig\nbig\nred\nERR_KEY\nred", **settings).correct
     assert marked(b"red\nbig\nbig\nERR_KEY\nred", **settings).violations[0].kind is Kind.CONVERGENCE
+    assert marked(b"ERR_KEY\nbig\nbig\nred\nERR_KEY\nred", **settings).violations[0].kind is Kind.READ_YOUR_WRITES
+
+
+def test_store_of_bare_values_that_fit_several_keys_is_unknown() -> None:
+    script = START + b"put 5 x a\nput 5 y a\nprintStore 0\nget 5 z\nget 5 x"
+    result = marked(b"a\na\nERR_KEY\nERR_KEY", script=script, check="guarantees", pattern="^(?P<value>.*)$")
+    assert [line for line, _ in result.answers] == [7, 8] and result.violations[0].lines == (8,)
 
 
 @pytest.mark.long

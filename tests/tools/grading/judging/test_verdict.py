@@ -89,7 +89,7 @@ def test_program_that_does_not_exit() -> None:
 def test_flushing_is_mentioned_if_it_could_be_the_cause(
     script: bytes, output: bytes, may_buffer: bool, hint: bool
 ) -> None:
-    run = RunResult(output, b"", "time", may_buffer=may_buffer)
+    run = RunResult(output, b"", "time", may_buffer=may_buffer, cut_off=True)
     (hang,) = check_run(case(script, check="guarantees"), run).violations
     assert ("flush" in hang.message) == hint
 
@@ -98,6 +98,38 @@ def test_flushing_is_mentioned_if_it_could_be_the_cause(
 def test_answers_on_stderr(answer: str) -> None:
     (violation,) = check_run(CASE, RunResult(b"", f"put 5 a red\n{answer}\nbye".encode(), "ended")).violations
     assert violation.message.endswith(f"belong on stdout, but it printed '{answer}' on stderr. End of stderr: bye")
+
+
+@pytest.mark.parametrize(
+    ("stdout", "stderr", "ending", "status", "is_misplaced"),
+    [
+        (b"", b"a:red", "ended", 1, True),
+        (b"a:red\n", b"a:red", "ended", 0, False),
+        (b"", b"KeyError: red", "ended", 1, False),
+        (b"", b"waiting for red", "time", 0, False),
+    ],
+)
+def test_log_is_not_taken_for_answers(
+    stdout: bytes, stderr: bytes, ending: str, status: int, is_misplaced: bool
+) -> None:
+    (violation,) = check_run(CASE, RunResult(stdout, stderr, ending, status)).violations
+    assert ("belong on stdout" in violation.message) == is_misplaced
+
+
+@pytest.mark.parametrize("stdout", [CORRECT.replace(b"a:red", b"a:ERR_KEY"), b"a:red\n"])
+def test_stderr_is_quoted_once(stdout: bytes) -> None:
+    result = mark(CASE, RunResult(stdout, b"bye", "ended"))
+    assert " ".join([*result.notes, *(str(row.why) for row in result.differences)]).count("bye") == 1
+
+
+def test_hang_after_wrong_answers() -> None:
+    _, hang = check_run(CASE, RunResult(CORRECT.replace(b"a:red", b"a:ERR_KEY"), b"", "time")).violations
+    assert "every answer" not in hang.message
+
+
+@pytest.mark.parametrize(("lines", "known"), [(1, [7]), (3, [7, 9])])
+def test_answers_that_may_be_cut_off_are_unknown(lines: int, known: list[int]) -> None:
+    assert [*check_run(CASE, RunResult(b"".join(CORRECT.splitlines(True)[:lines]), b"", "time")).answers] == known
 
 
 def test_log_line_leaves_the_answers_correct() -> None:

@@ -49,8 +49,30 @@ def test_witness(script: str, values: str, lines: tuple[int, ...], is_conditiona
     (witness,) = result.violations
     assert witness.at_fault == lines
     assert tuple(row.line for row in result.differences) == lines and len({row.why for row in result.differences}) == 1
+    assert (witness.message in result.notes) == (len(lines) > 1)
     assert (witness.headline == "Contradictory answers") == ("is violated if" in witness.message) == is_conditional
     assert witness.message.partition("If the answer to ")[2].partition(" is ignored")[0] == causes
+
+
+def witness_of(script: str, answers: str) -> RunViolation:
+    case = make_case((THREE + script).replace(", ", "\n").encode(), check="guarantees")
+    return marked(case, {0: answers.split()}).violations[0]
+
+
+def test_witness_needs_no_earlier_answer_if_another_key_is_wrong_alone() -> None:
+    assert witness_of("put 5 x a, put 6 y b, get 6 x, get 6 z, printStore 1", "x:a z:ERR_KEY").lines == (11,)
+
+
+def test_witness_of_three_answers() -> None:
+    message = witness_of(CONFLICT.removesuffix("stabilize, ") + "get 5 x, get 6 x, get 7 x", "x:b x:c x:a").message
+    assert message.startswith("The answers to lines 10, 11 and 12 can't all be right. Read Your Writes is violated if ")
+    assert "if the answers to lines 10 and 11 are right: " in message
+
+
+def test_evidence_has_the_earlier_puts_and_the_needed_stabilizes() -> None:
+    script = "stabilize, put 5 x a, put 5 x b, breakConnection 0 2, breakConnection 0 1, createConnection 0 1, "
+    script += "breakConnection 1 2, stabilize, killServer 0, createConnection 1 2, stabilize, get 7 x, put 7 x a"
+    assert witness_of(script, "x:a").evidence == (8, 9, 14, 17)
 
 
 def rejection(case: Case, answers: Answers, lines: Collection[int], skipped: Collection[int] = ()) -> int:

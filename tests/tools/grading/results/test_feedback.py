@@ -9,7 +9,6 @@ import pytest
 from support.grades import grade, hand_in
 
 from scripts.dev.browser import opened
-from tools.report.svg import BLUE
 
 pytestmark = pytest.mark.long
 
@@ -66,16 +65,6 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
 
 
-@pytest.mark.parametrize(
-    ("script", "arrows"), [(SCRIPT, 3), (SCRIPT.replace("breakConnection 5 0\n", ""), 2)], ids=["one", "two"]
-)
-def test_diagram_shows_a_request_only_if_the_client_has_one_server(tmp_path: Path, script: str, arrows: int) -> None:
-    path = page(tmp_path / "tests", "a:old\na:new\n", "#: check = 'guarantees'\n" + script)
-    lines = ElementTree.fromstring(path.read_bytes()).iter("{http://www.w3.org/2000/svg}line")
-    assert sum(line.get("stroke") == BLUE for line in lines) == 2 * (3 + arrows)  # with the master's, and all replies
-    assert "a:new or a:ERR_DEP would have been right" in text_of(path)
-
-
 def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"test.txt": SCRIPT})
     ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho starting up; echo a:ERR_DEP; echo a:new\n"})
@@ -97,13 +86,6 @@ def test_omitted_keys_are_restored(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "old\nnew\n"))
     assert "ann: 0.5 of 1 points" in text
     assert "a:old" in text and "✗ old, not ERR_DEP" in text
-
-
-def test_no_diagram_if_daadkvs_fails_the_test(tmp_path: Path) -> None:
-    hand_in(tmp_path / "tests", {"answers.out": "a:new\na:new\n"})
-    path = page(tmp_path / "tests", "a:old\na:new\n")
-    assert "a:old" in text_of(path)
-    assert b"<svg" not in path.read_bytes()
 
 
 def test_arbitrary_output_is_escaped(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results import reporters
-from tools.grading.results.feedback import render_pages
+from tools.grading.results.feedback import failure_page, render_pages
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 
 SHORT = b"joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a"
@@ -105,3 +105,24 @@ def test_summary_counts_the_explanations_that_do_not_fit() -> None:
     free = (len(whole.encode()) + 199, 0)
     endings = [reporters.github(whole_class(), (1024 << 10) - size).splitlines()[-1] for size in free]
     assert [line.partition(" left out")[0] for line in endings] == ["1 explanation is", "8 explanations are"]
+
+
+def test_page_shows_where_long_lines_differ() -> None:
+    start = "a:" + "x" * 600
+    similar = Difference(3, "printStore 0", (f"{start}\n{start}A",), f"{start}\n{start}B")
+    mark = Mark(
+        False, 0, 59, (similar, similar._replace(got=similar.expected[0], why=("No.",)), *map(wrong, range(4, 24)))
+    )
+    page = failure_page("", case(LONG), mark)
+    assert page.count("instead of <code>") == 1 and "xB (bytes 583" in page and "<br/>" not in page
+    assert "… and 1 more wrong or missing answer." in page
+
+
+def test_csv_has_a_byte_order_mark_only_if_it_needs_one() -> None:
+    assert reporters.to_csv([SubmissionResult("12", ())], []).splitlines()[::2] == ["submission,score,problem", "12,,"]
+
+
+def test_summary_counts_what_its_file_already_has(tmp_path: Path) -> None:
+    (tmp_path / "full").write_bytes(bytes(1024 << 10))
+    texts = [reporters.render("summary", str(tmp_path / name), whole_class(), [], [], "") for name in ("new", "full")]
+    assert ["<details>" in text for text in texts] == [True, False]

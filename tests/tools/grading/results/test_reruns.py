@@ -69,3 +69,11 @@ def test_order_and_time_of_reruns() -> None:
     with Workers(1) as workers:
         results = [result for _, result in Grader(cases, workers, Limits()).grade([ann], rerun_seconds=0)]
         assert [explained(seconds) for seconds in (5, 12, 23, 100)] == [[], [2], [2, 4], [2, 3, 4]]
+
+
+def test_only_the_shown_run_of_a_failed_test_waits_for_reruns() -> None:
+    ann = Submission("ann", command=("true",))
+    cases = [case(f"{START}get 5 x".encode(), runs=2), case(START.encode())]
+    with Workers(1) as workers:
+        (_, passed), (_, failed) = Grader(cases, workers, Limits()).grade([ann])
+    assert (passed.number, [RERUN in " ".join(mark.notes) for mark in failed.marks]) == (2, [True, False])
