@@ -191,6 +191,12 @@ def python(folder: Path, program: str) -> bytes:
     return done.stderr.replace(str(path).encode(), b"master.py")
 
 
+@pytest.mark.parametrize("source", ["Rust's message is an error", "a taken port in Java"])
+def test_second_line_of_an_error_is_not_another_error(source: str) -> None:
+    stderr, message = SAMPLES[source]
+    assert notes_of_stderr(RunResult(b"", stderr.encode(), "ended", 1))[-1] == f"End of stderr: {'; '.join(message)}"
+
+
 def test_taken_port_is_quoted_even_if_it_is_only_logged() -> None:
     notes = notes_of_stderr(RunResult(b"", b"bind: Address already in use\ngiving up\n", "ended", 1))
     assert notes[1:] == ["First error on stderr: bind: Address already in use.", "End of stderr: giving up"]
