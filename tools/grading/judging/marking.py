@@ -221,7 +221,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
     if interrupted is not None:
         unsure.add(case.questions[interrupted].line)
-    bug = find_bug(case, matched, {one.line for one in differences}, unsure) if differences else None
+    bug = find_bug(case, matched, {one.line for one in differences}, unsure)
     if bug:
         notes.append(bug.message)
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
@@ -229,8 +229,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     notes += notes_of_stderr(run)
     result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
     faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
-    if not (crashed and differences and (differences[0].got == NOTHING or differences[0].line in unsure)):
-        result = result._replace(excerpt=_excerpt(case, faults, answers))  # A crash need not be where the output ends.
+    if not crashed:  # A crash need not be where the output ends.
+        result = result._replace(excerpt=_excerpt(case, faults, answers))
     if differences:
         return result._replace(answers=_first_answers(answers.items()))
     if case.questions and case.settings.credit == "script" and not matched.extra:

@@ -311,7 +311,7 @@ class Grader:
             raise GraderError(failure)
         case = self._cases[number].with_pattern(pattern)
         marked = mark(case, run, partial(self._with_reasons, number))
-        return marked, marked.correct or bool(marked.suggested_pattern) or has_answers(case, run.stdout)
+        return marked, bool(marked.suggested_pattern) or has_answers(case, run.stdout)
 
     def _with_reasons(self, number: int, case: Case) -> Case:
         """Add the explanations of a test to one of its cases. They are computed once."""

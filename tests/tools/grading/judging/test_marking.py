@@ -117,3 +117,46 @@ def test_lost_keys_cost_little_more_than_none(check: str) -> None:
         return sum(entry.callcount for entry in profile.getstats())
 
     assert count_calls([90, 30, 170, 10, 17]) < 4 * count_calls([-1] * 5) < 4 * 500 * 1200
+
+
+def test_excerpt_of_a_leak_has_the_break() -> None:
+    script = CUT + b"put 5 y b\n" * 60 + b"get 6 x\nget 5 z"
+    assert 5 in dict(marked(b"x:a\nz:ERR_KEY\n", script=script).excerpt)
+    script = script.replace(b"get 6 x", b"get 5 y\nget 6 x")
+    assert dict(marked(b"y:ERR_DEP\nx:a\nz:ERR_KEY\n", script=script).excerpt).keys() & {67, 68} == {67}
+
+
+@pytest.mark.parametrize(("cut_off", "notes"), [(True, 1), (False, 2)])
+def test_last_line_is_noise_unless_it_was_cut_off(cut_off: bool, notes: int) -> None:
+    assert len(mark(case(), RunResult(CORRECT + b"by", b"", "ended", -9, cut_off=cut_off)).notes) == notes
+
+
+def test_answers_are_kept_only_for_a_diagram() -> None:
+    assert not marked(CORRECT, "time", check="guarantees").answers
+    assert [bool(marked(output).answers) for output in (CORRECT + b"bye", CORRECT[6:])] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("output", "ending", "status", "lines"),
+    [
+        (b"x:a\nz:ERR", "ended", -11, [8]),
+        (b"x:a\nz:ERR\n", "ended", -11, []),
+        (b"x:b\n", "time", 0, [7]),
+    ],
+)
+def test_answer_that_a_kill_may_have_cut_short(output: bytes, ending: str, status: int, lines: list[int]) -> None:
+    result = mark(
+        case(CUT + b"printStore 0\nget 5 z"), RunResult(output, b"", ending, status, cut_off=not status)
+    )
+    assert [row.line for row in result.differences if "may be incomplete" in str(row.why)] == lines
+
+
+@pytest.mark.parametrize(
+    ("extra", "note"),
+    [
+        (b"a:red", "Output line 7 ('a:red') counts as an extra answer. It may repeat the answer to line 12 (get 5 a)."),
+        (b"c:big", "Output line 7 ('c:big') counts as an extra answer."),
+    ],
+)
+def test_extra_answer_is_quoted(extra: bytes, note: str) -> None:
+    assert marked(CORRECT + extra).notes == (note,)

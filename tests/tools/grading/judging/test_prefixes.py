@@ -291,7 +291,7 @@ def test_racing_gossip_blames_no_innocent_line() -> None:
         ({"crash": 7, "status": 1}, 'Crash: KeyError: 5; File "master.py", line 9'),
         ({"crash": 7}, "Crash: With line 7 (put 5 y b) added as the last command, it crashed."),
         (
-            {"changed": {6: ["x:ERR_KEY"]}},
+            {"changed": {6: ["x:ERR_KEY"]}, "fails_at_exit": True},
             "Read Your Writes violated: Client 5 wrote x = a in line 5, then got ERR_KEY in line 6.",
         ),
     ],

@@ -79,6 +79,8 @@ def test_store_of_bare_values_that_fit_several_keys_is_unknown() -> None:
     script = START + b"put 5 x a\nput 5 y a\nprintStore 0\nget 5 z\nget 5 x"
     result = marked(b"a\na\nERR_KEY\nERR_KEY", script=script, check="guarantees", pattern="^(?P<value>.*)$")
     assert [line for line, _ in result.answers] == [7, 8] and result.violations[0].lines == (8,)
+    pattern = r"^(?:(?P<key>\w):)?(?P<value>.*)$"
+    assert not marked(b"a\nx:junk\nERR_KEY\na", script=script, check="guarantees", pattern=pattern).correct
 
 
 @pytest.mark.long

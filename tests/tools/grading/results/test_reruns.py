@@ -11,6 +11,7 @@ from support.cases import case
 from support.grades import grade, hand_in
 
 from tools.grading.intake.submissions import Submission
+from tools.grading.judging.case import Case
 from tools.grading.judging.marking import RERUN
 from tools.grading.results.scoring import Grader, rerun_jobs
 from tools.grading.running.program import Limits
@@ -77,3 +78,15 @@ def test_only_the_shown_run_of_a_failed_test_waits_for_reruns() -> None:
     with Workers(1) as workers:
         (_, passed), (_, failed) = Grader(cases, workers, Limits()).grade([ann])
     assert (passed.number, [RERUN in " ".join(mark.notes) for mark in failed.marks]) == (2, [True, False])
+    assert not passed.failed_runs and not failed.has_answers
+
+
+@pytest.mark.parametrize("output", ["x:wrong", "-> ERR_KEY"])
+def test_answers_are_noticed_and_explained_once(output: str) -> None:
+    explained: list[Case] = []
+    submissions = [Submission("ann", problem="no"), Submission("bob", command=("echo", output))]
+    with Workers(1) as workers:
+        cases = [case(f"{START}get 5 x".encode(), runs=2)]
+        grader = Grader(cases, workers, Limits(), lambda test: explained.append(test) or test)
+        ((index, result),) = grader.grade(submissions, rerun_seconds=0)
+    assert (index, result.has_answers, len(explained)) == (1, True, 1)

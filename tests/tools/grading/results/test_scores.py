@@ -3,8 +3,9 @@
 import pytest
 from support.cases import case
 
+from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.marking import Mark
-from tools.grading.results.scoring import CaseResult, SubmissionResult, has_answers, input_of
+from tools.grading.results.scoring import CaseResult, SubmissionResult, collect, has_answers, input_of
 
 START = b"joinServer 0\njoinClient 5 0\nput 5 a b\nput 5 c d\nget 5 a\n"
 
@@ -31,6 +32,21 @@ def test_score_of_a_test() -> None:
 )
 def test_threshold(submission: SubmissionResult, reached: float, missed: float) -> None:
     assert submission.has_mark and submission.reaches(reached) and not submission.reaches(missed)
+
+
+def test_each_submission_is_collected_once() -> None:
+    faults = Fault.EMPTY, Fault.REVIEW
+    submissions = [Submission(fault.name, problem="no", fault=fault) for fault in faults]
+    submissions += [Submission(fault.name, fault=fault) for fault in faults] + [Submission("stopped")]
+    graded = [(index, result(1, 1)) for index in (3, 2, 2, 3)]
+    found = collect(submissions, iter([*graded, (4, "a bug")]), [case()] * 2)
+    assert [(index, len(one.cases), one.is_empty, one.advice) for index, one in found] == [
+        (0, 0, True, ()),
+        (1, 0, False, ("no",)),
+        (2, 2, False, ()),
+        (3, 2, False, ()),
+        (4, 0, False, ("a bug",)),
+    ]
 
 
 def test_input_is_held_back_only_with_per_line() -> None:
