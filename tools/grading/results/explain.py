@@ -8,7 +8,8 @@ in which the last put wins, so questions with several correct answers get no exp
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,7 +18,7 @@ from base.environment import ROOT
 from control.why.explain import ALLOWED, describe_unconstrained
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
-from tools.report.timeline import MASTER, RunTimeline, TimelineWrite
+from tools.report.timeline import RunTimeline, StoreChange, TimelineWrite
 
 MASTER_PROGRAM = Path(ROOT, "master.py")
 
@@ -39,16 +40,7 @@ def reference_timeline(case: Case) -> RunTimeline | None:
         with tempfile.TemporaryDirectory(prefix="daadkvs-grade-") as folder:
             trace = Path(folder, "trace")
             subprocess.run(
-                [
-                    sys.executable,
-                    "-E",
-                    str(MASTER_PROGRAM),
-                    "--no-pipeline",
-                    "--gossip-interval",
-                    "0",
-                    "--trace",
-                    str(trace),
-                ],
+                [sys.executable, "-E", MASTER_PROGRAM, "--no-pipeline", "--gossip-interval", "0", "--trace", trace],
                 input=b"".join(line + b"\n" for line in lines),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
@@ -62,10 +54,10 @@ def reference_timeline(case: Case) -> RunTimeline | None:
 
 def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:
     """Explain, by line and key, each answer of this run that is the only correct one."""
-    commands = {event.line: number for number, event in enumerate(timeline.events) if event.kind == "command"}
-    changes: dict[str, list[tuple[int, int, int | None]]] = {}
-    for event, server, name, write in timeline.changes:
-        changes.setdefault(name, []).append((event, server, write))
+    commands = {line.line: line.event for line in timeline.lines}
+    changes: defaultdict[str, list[StoreChange]] = defaultdict(list)
+    for change in timeline.changes:
+        changes[change.key].append(change)
     found: dict[int, dict[bytes, tuple[str, ...]]] = {}
     for question, possible in zip(case.questions, case.allowed.lines, strict=True):
         event = commands.get(question.line, -1)
@@ -74,64 +66,63 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
             if event < 0 or len(lines) > 1:
                 continue
             (line,) = lines
-            name, value = timeline.key_names.get(key, ""), None if line is None else line[len(key) + 1 :]
+            value = None if line is None else line[len(key) + 1 :]
             if question.key is not None:
-                why = tuple(_explain_get(timeline, event, value))
+                why = _explain_get(timeline, event, value)
             else:
-                server_name = f"server {case.commands[question.line].ids[0]}"
-                why = tuple(_explain_store(timeline, event, server_name, changes.get(name, ()), value))
-            if why:
-                found[question.line][key] = why
+                server = f"server {case.commands[question.line].ids[0]}"
+                why = _explain_store(timeline, event, server, changes[timeline.key_names.get(key, "")], value)
+            found[question.line][key] = tuple(why)
     return found
 
 
 def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iterator[str]:
     """Explain why a get returned this value or error. Yield nothing if it returned another."""
     operation = timeline.events[event].operation
-    done = timeline.operations[operation] if operation is not None else None
-    if done is not None and value == (done.data if done.outcome == "value" else done.outcome.encode()):
+    assert operation is not None
+    done = timeline.operations[operation]
+    if value == (done.data if done.outcome == "value" else done.outcome.encode()):
         # That the session allows any value doesn't explain this one.
         unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
         yield from (sentence for sentence in done.why if sentence not in (unconstrained, ALLOWED))
 
 
 def _explain_store(
-    timeline: RunTimeline, event: int, name: str, changes: Iterable[tuple[int, int, int | None]], value: bytes | None
+    timeline: RunTimeline, event: int, name: str, changes: list[StoreChange], value: bytes | None
 ) -> Iterator[str]:
     """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
 
-    *name* is the server's. *changes* lists (event, server, write) for the key.
+    *name* is the server's, and the *changes* are those of the key.
     """
-    before = [(timeline.processes[server], write) for changed, server, write in changes if changed <= event]
-    written = [timeline.writes[write] for _, write in before if write is not None]
-    here = [write for server, write in before if server == name]
-    current = timeline.writes[here[-1]] if here and here[-1] is not None else None
-    if not written or value != (current.data if current else None):
+    held = {
+        timeline.processes[server]: timeline.writes[write]
+        for changed, server, _, write in changes
+        if changed <= event and write is not None
+    }
+    current = held.get(name)
+    if not held or value != (current.data if current else None):
         return
     if current:
         yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
-    latest = max(written, key=lambda write: write.rank)
-    if current is None or current is not latest:
+    latest = max(held.values(), key=lambda write: write.rank)
+    if current is not latest:
         cause = _why_missing(timeline, event, name, latest)
         yield f"{_describe_put(timeline, latest)}, but that write had not reached {name}{cause}."
 
 
 def _describe_put(timeline: RunTimeline, write: TimelineWrite) -> str:
-    if write.operation is None:
-        return f"{write.key} = {write.value} was there from the beginning"
+    assert write.operation is not None  # The run began with empty stores.
     done = timeline.operations[write.operation]
     return f"{timeline.processes[done.client].capitalize()} wrote {write.key} = {write.value} in {done.where}"
 
 
 def _describe_path(timeline: RunTimeline, write: TimelineWrite, name: str) -> str:
     """Describe how a write reached the named server."""
-    arrival = next((one for one in write.arrivals if timeline.processes[one.server] == name), None)
-    if arrival is None or arrival.source is None:
+    arrival = next(one for one in write.arrivals if timeline.processes[one.server] == name)
+    if arrival.source is None:
         return f"{name} accepted it"
-    before = (timeline.events[number] for number in range(arrival.event, -1, -1))
-    command = next((one for one in before if one.kind == "command" and timeline.processes[one.process] == MASTER), None)
-    by = f" during {command.text} in {command.where}" if command is not None else ""
-    return f"it reached {name} from {timeline.processes[arrival.source]}{by}"
+    command = next(one for one in timeline.events[arrival.event :: -1] if one.kind == "command")
+    return f"it reached {name} from {timeline.processes[arrival.source]} during {command.text} in {command.where}"
 
 
 def _why_missing(timeline: RunTimeline, event: int, name: str, write: TimelineWrite) -> str:
@@ -140,4 +131,4 @@ def _why_missing(timeline: RunTimeline, event: int, name: str, write: TimelineWr
     partitions = next((parts for at, parts in reversed(timeline.partitions) if at <= event), [])
     if any(name in {timeline.processes[one] for one in part} and holders & {*part} for part in partitions):
         return ": stabilize had not run since"
-    return ", which was cut off from the servers that had it" if holders else ""
+    return ", which was cut off from the servers that had it"

@@ -145,9 +145,7 @@ def test_answers_are_kept_only_for_a_diagram() -> None:
     ],
 )
 def test_answer_that_a_kill_may_have_cut_short(output: bytes, ending: str, status: int, lines: list[int]) -> None:
-    result = mark(
-        case(CUT + b"printStore 0\nget 5 z"), RunResult(output, b"", ending, status, cut_off=not status)
-    )
+    result = mark(case(CUT + b"printStore 0\nget 5 z"), RunResult(output, b"", ending, status, cut_off=not status))
     assert [row.line for row in result.differences if "may be incomplete" in str(row.why)] == lines
 
 

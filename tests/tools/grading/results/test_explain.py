@@ -1,9 +1,12 @@
 """Explanations of wrong answers."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from support.cases import case as make_case
 
+from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.explain import explain
@@ -47,6 +50,33 @@ def test_only_differing_keys_are_explained(tmp_path: Path) -> None:
     assert why(tmp_path, STORES, "b:big\na:red\na:red\n") == [
         ("These lines are correct, but a store must be sorted by key.",)
     ]
+
+
+@pytest.mark.long
+def test_reasons_of_an_expected_output(tmp_path: Path) -> None:
+    """It fixes the answers that gossip could change. Daadkvs itself doesn't print its last two."""
+    script = SERVERS + "joinServer 2\nprintStore 0\nput 5 a red\nprintStore 1\nget 6 a\nbreakConnection 0 2\n"
+    script += "breakConnection 1 2\nprintStore 2\nstabilize\nprintStore 0\ncreateConnection 1 2\nstabilize\n"
+    script += "put 6 a blue\nprintStore 1\nget 6 a\n"
+    (tmp_path / "script.txt").write_text(script)
+    (case,) = read_suite(tmp_path).cases
+    lines = [None, None, b"a:ERR_KEY", None, b"a:red", b"a:red", b"a:red"]
+    reasons = explain(replace(case, allowed=Allowed(tuple({b"a": ({line: 0},)} for line in lines)))).reasons
+    missing = "Client 5 wrote a = red in line 7, but that write had not reached server "
+    assert [why[b"a"][:1] for why in reasons.values()] == [
+        (),
+        (missing + "1: stabilize had not run since.",),
+        ("Server 1 had no value for the key: ERR_KEY.",),
+        (missing + "2, which was cut off from the servers that had it.",),
+        ("Client 5 wrote a = red in line 7; server 0 accepted it.",),
+        (),
+        (),
+    ]
+    assert len(reasons[14][b"a"]) == 1
+
+
+def test_guarantees_need_no_reasons() -> None:
+    assert not explain(make_case(check="guarantees")).reasons
 
 
 def test_wrong_err_dep(tmp_path: Path) -> None:
