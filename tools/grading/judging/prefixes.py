@@ -71,9 +71,8 @@ class PrefixSearch:
 
     def _locate_wrong_output(self) -> Rerunning[None]:
         """Measure the last answer of a failing prefix, and the earlier ones that it seems to contradict."""
-        case, mark = self._case, self.mark
-        suspects = mark.violations[0].at_fault[-1:] if mark.violations else [one.line for one in mark.differences[:1]]
-        guesses = [case.numbers.index(line) + offset for line in suspects for offset in (1, 0)]
+        case = self._case
+        guesses = [case.numbers.index(one.line) + offset for one in self.mark.differences[:2] for offset in (1, 0)]
         length = yield from self._bisect(self._differs_or_fails, guesses)
         if not (last := self._last_command(length)):
             return

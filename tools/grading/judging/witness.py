@@ -107,8 +107,7 @@ def _minimal_witness(case: Case, reads: list[Access], last: int) -> list[Access]
     found = first_violation(case, answers)
     assert found
     rejected = found[0]
-    others = [read for read in answers if read.line < rejected.line]
-    return [*_minimal(others, lambda some: bool(first_violation(case, [*some, rejected]))), rejected]
+    return [*_minimal(answers, lambda some: bool(first_violation(case, [*some, rejected]))), rejected]
 
 
 def _supporting_commands(case: Case, witness: list[Access]) -> list[int]:

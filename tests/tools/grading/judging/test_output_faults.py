@@ -43,6 +43,12 @@ def test_wrong_format_is_one_violation(output: bytes, message: str) -> None:
     assert violation.kind is Kind.FORMAT and violation.message.endswith(message) and not result.differences
 
 
+@pytest.mark.parametrize("missing", [1, 2])
+def test_faults_of_a_huge_output_are_neither_counted_nor_repaired(missing: int) -> None:
+    (note,) = marked(b"x:ERR_KEY\n" * (450 - missing), script=START + b"get 5 x\n" * 450, check="guarantees").notes
+    assert note.startswith("At least one line is missing, extra or malformed, and the first")
+
+
 def test_truncated_value() -> None:
     script = START + b"put 5 x " + b"a" * 2000 + b"\nget 5 x"
     (violation,) = marked(b"x:" + b"a" * 1022, script=script, check="guarantees").violations

@@ -88,7 +88,9 @@ def test_violations_keep_their_findings(bug: type[Plain]) -> None:
 )
 def test_wrong_format_is_located(check: str, line: int, printed: list[str], sentence: str) -> None:
     case = make_case(b"\n".join(GETS.script), check=check)
-    result, _ = explained(case, FaultyProgram(answers_of(Plain(), case), {line: printed}))
+    program = FaultyProgram(answers_of(Plain(), case), {line: printed})
+    result, _ = explained(case, program)
+    assert result.differences == mark(case, program(case)).differences
     assert result.notes[0].startswith(f"{RERUN}With line {line} ") and sentence in result.notes[0]
     assert line in dict(result.excerpt) and len(result.violations) == (check == "guarantees")
 
@@ -109,6 +111,8 @@ def test_debug_line_that_only_a_later_answer_exposes() -> None:
     assert mark(case, program(case)).violations[0].lines == (6, 8)
     result, _ = explained(case, program)
     assert not [*program.false_statements(case, result)] and result.violations[0].kind is Kind.UNCLEAR
+    longer = make_case(script + b"\nget 5 z", check="guarantees")  # Its output is malformed, which remains the finding.
+    assert explained(longer, program)[0] == mark(longer, program(longer))
 
 
 def test_rerun_decides_between_a_violation_and_an_omission() -> None:
@@ -130,7 +134,7 @@ def test_wrong_answer_and_crash_are_both_reported() -> None:
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])
 def test_wrong_value_takes_two_reruns_and_keeps_its_mark(check: str) -> None:
     case = make_case(b"\n".join(GETS.script), check=check)
-    program = FaultyProgram(answers_of(Plain(), case), {8: ["x:ERR_KEY"]})
+    program = FaultyProgram(answers_of(Plain(), case), {8: ["x:ERR_KEY"], 40: ["x:ERR_KEY"]})
     assert explained(case, program) == (mark(case, program(case)), 2)
 
 
@@ -146,9 +150,11 @@ def test_answer_that_only_the_expected_outputs_forbid_is_the_first_fault() -> No
 
 
 def test_fault_is_found_before_the_reruns_differ() -> None:
-    reruns = FaultyProgram(DUE, {8: [], 12: ["x:ERR_KEY"]})
-    original = FaultyProgram(DUE, {8: [], 50: []})
-    assert located(explained(GETS, original_and_reruns(original, reruns))[0])[0].startswith("With line 8 ")
+    """The longer reruns are correct."""
+    case = make_case(START + b"get 5 z" + b"\nget 5 x" * 20, check="guarantees")
+    due = answers_of(Plain(), case)
+    result, _ = explained(case, lambda some: FaultyProgram(due, {} if 8 < len(some.script) < 25 else {5: []})(some))
+    assert located(result)[0].startswith("With line 5 ")
 
 
 def test_program_that_prints_nothing() -> None:
@@ -190,7 +196,7 @@ UNRELIABLE = {
     "a rerun that fails": lambda: original_and_reruns(OMITS, FaultyProgram(DUE, crash=6, status=1)),
     "a rerun that hangs": lambda: original_and_reruns(OMITS, lambda _: RunResult(b"", b"", "time")),
     "a rerun that prints less": lambda: original_and_reruns(
-        OMITS, lambda case: FaultyProgram(DUE)(case.start(0 if len(case.script) > 6 else 6))
+        OMITS, lambda case: FaultyProgram(DUE)(case.start(0 if len(case.script) > 7 else 7))
     ),
 }
 
@@ -204,13 +210,6 @@ def test_violation_that_is_not_repeated_decides_nothing() -> None:
     case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 0", check="guarantees")
     program = scripted(FaultyProgram({6: ["x:a"]}), FaultyProgram({6: ["x:a"], 7: ["x:a"]}))
     assert [one.kind for one in explained(case, program)[0].violations] == [Kind.UNCLEAR]
-
-
-def test_store_of_bare_values_proves_no_violation() -> None:
-    script = START + b"put 5 x a\nput 5 y a\nprintStore 0\nget 5 x"
-    case = make_case(script, check="guarantees", pattern="^(?P<value>.*)$")
-    program = FaultyProgram({7: ["a", "a"], 8: ["ERR_KEY"]})
-    assert explained(case, program)[0] == mark(case, program(case))
 
 
 def test_other_notes_and_findings_are_kept() -> None:

@@ -116,7 +116,7 @@ def test_log_is_not_taken_for_answers(
     assert ("belong on stdout" in violation.message) == is_misplaced
 
 
-@pytest.mark.parametrize("stdout", [CORRECT.replace(b"a:red", b"a:ERR_KEY"), b"a:red\n"])
+@pytest.mark.parametrize("stdout", [CORRECT.replace(b"a:red", b"a:ERR_KEY", 1), b"a:red\n"])
 def test_stderr_is_quoted_once(stdout: bytes) -> None:
     result = mark(CASE, RunResult(stdout, b"bye", "ended"))
     assert " ".join([*result.notes, *(str(row.why) for row in result.differences)]).count("bye") == 1

@@ -63,6 +63,7 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     labels = [label.text for label in svg.iter("{http://www.w3.org/2000/svg}text")]
     assert labels.count("get x → mine") == 2 and "printStore 0: x:mine" in labels and "✗ ERR_DEP" in labels
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
+    assert "✗ marks the wrong ones" in text_of(path) and "y:ERR_KEY would have been right" in text_of(path)
 
 
 def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
