@@ -27,6 +27,7 @@ pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux
 COMMAND = [sys.executable, str(ROOT / "scripts" / "test.py"), "--seed", "0", "--jobs", "2"]
 MASTER = ("--master", shlex.join([sys.executable, "-S", "master.py"]))
 OWN_SUITE = ("--tests", "suite")
+MOVE = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
 
 
 def program(folder: Path, code: str, script: str = SCRIPT) -> Path:
@@ -58,7 +59,7 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
     (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
-    assert re.search(rf" in \d+ tests:\n  ERR_KEY [\w ]+: \d+ tests, see {saved}\nFix .* {saved}\n\Z", output)
+    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
@@ -120,7 +121,7 @@ main(Chatty())"""
 def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
     output = search(tmp_path)
-    assert output.startswith("Wrong output format") and re.search(r"Found 1 kind of failure in \d+ tests", output)
+    assert output.startswith("Wrong output format") and re.search(r"in the trivial script and 0 of \d+ tests", output)
     (option,) = re.findall("--pattern .*", output)
     search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
     (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])
@@ -180,7 +181,9 @@ def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_hang(tmp_path: Path) -> None:
     program(tmp_path, "Plain.stabilize = lambda self: time.sleep(999)\nmain(Plain())", SCRIPT + "stabilize\n")
-    assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").count("Hang (reproduced 10 of 10") == 1
+    output = search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10")
+    assert output.count("Hang (reproduced 10 of 10") == 1
+    assert re.findall("time limit of (.*?) s", output) == ["1", "1"], "although the first run had three times as long"
     assert (tmp_path / "failures" / "hang.txt").read_text().endswith(".0\njoinServer 0\nstabilize\n")
 
 
@@ -204,13 +207,13 @@ def test_program_that_cannot_run(tmp_path: Path, options: tuple[str, ...], cause
 @pytest.mark.long
 def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
     """Ctrl-C then saves the shortest script so far."""
-    program(tmp_path, "main(AlwaysErrDep())", SCRIPT + "stabilize\nget 5 a\n")
+    program(tmp_path, "main(ErrKeyForErrDep())", SCRIPT + MOVE + "stabilize\nget 5 a\n")
     screen, terminal = pty.openpty()
     termios.tcsetwinsize(terminal, (24, 100))
     argv, variables = [*COMMAND, *MASTER, *OWN_SUITE], os.environ | {"TERM": "xterm"}
     with subprocess.Popen(argv, cwd=tmp_path, env=variables, stdout=subprocess.PIPE, stderr=terminal) as process:
         shown, deadline = b"", time.monotonic() + LIMIT_SECONDS
-        while len({*re.findall(rb"(\d+)% \|[# ]+\| shrinking", shown)}) < 2 or b"shrinking, 4 lines" not in shown:
+        while len({*re.findall(rb"(\d+)% \|[# ]+\| shrinking", shown)}) < 2 or b"shrinking, 8 lines" not in shown:
             assert select.select([screen], [], [], max(0, deadline - time.monotonic()))[0], shown
             shown += os.read(screen, 4096)
         process.send_signal(signal.SIGINT)
@@ -218,7 +221,7 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
     os.close(screen)
     os.close(terminal)
     assert process.returncode == 1 and b"Interrupted." in output
-    assert len((tmp_path / "failures" / "availability.txt").read_text().splitlines()) <= 4
+    assert "stabilize" not in (tmp_path / "failures" / "err-key-instead-of-err-dep.txt").read_text()
 
 
 @pytest.mark.long
@@ -228,16 +231,15 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
 def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
     """The second test never ends."""
     code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
-    moved = "joinServer 1\nbreakConnection 5 0\ncreateConnection 5 1\nget 5 a\n"
-    hand_in(program(tmp_path, code, SCRIPT + moved), {"suite/two.txt": SCRIPT + "stabilize\n"})
-    argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999"]
+    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "stabilize\n"})
+    argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
     with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
         process.send_signal(signum)
         rest = process.stdout.read()
     assert process.returncode == status
-    assert rest.endswith(" failures/one.txt\n") == (signum != signal.SIGKILL)
-    assert len([*tmp_path.glob("failures/one.*")]) == 4
+    assert bool(re.search(r"Fix this one first: .* failures/\S+\n\Z", rest)) == (signum != signal.SIGKILL)
+    assert len([*tmp_path.glob("failures/one.*")]) == 3
 
 
 @pytest.mark.long
@@ -282,11 +284,14 @@ print("a:b") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(scr
 """
     wrong = "joinServer 0\njoinClient 5 0\nget 5 a\nput 5 a b\n"
     hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": wrong.replace("get 5 a", "get 5 b")})
-    server = (
-        "import socket, subprocess, sys\nwith socket.create_server(('127.0.0.1', 7311)): subprocess.run(sys.argv[1:])"
-    )
+    server = """\
+import socket, subprocess, sys
+with socket.create_server(("127.0.0.1", 7311)):
+    for script in ("wrong.txt", "crash.txt"):
+        subprocess.run([*sys.argv[1:], script])
+"""
     options = "--no-namespaces", "--jobs", "1", "--shrink-time", "0", "--master", f"{sys.executable} {flags} master.py"
-    argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options, "wrong.txt", "crash.txt"]
+    argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
     assert done.stdout.count(hint) == 2, done
     assert ("SO_REUSEADDR" in done.stdout) == ("data file" in done.stdout) == ("7311" not in hint)

@@ -9,7 +9,7 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
-from tools.grading.results.scoring import input_of
+from tools.grading.results.scoring import CaseResult, input_of, rerun
 from tools.grading.running.grader_failures import GraderError, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -80,6 +80,12 @@ class TrialRunner:
         for trial in late:
             yield trial if self._hangs else self._repeat_with_more_time(trial)
 
+    def explain(self, trial: Trial, seconds: float) -> Trial:
+        """Return a failed trial with what reruns on the start of its script have found within this time."""
+        results = [CaseResult(trial.case, 1, (trial.mark,), 0, failed_runs={trial.mark: trial.run})]
+        rerun(self._program, results, self._workers, Limits(), seconds)
+        return trial._replace(mark=results[0].shown)
+
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
         """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""
         return list(self._run(cases, [0.5 + 2 * self._slowest] * len(cases)))
@@ -108,7 +114,8 @@ class TrialRunner:
                 )
             if run.ending == "ended":
                 self._slowest = max(self._slowest, run.seconds)
-            trial = evaluate(cases[job.token].with_pattern(self.pattern), run)
+            case = cases[job.token].with_pattern(self.pattern)
+            trial = evaluate(case, run._replace(time_limit=min(run.time_limit, case.settings.timeout)))
             if run.left and not {Kind.CRASH, Kind.HANG}.intersection(trial.kinds):  # These report it themselves.
                 self.left_processes = True
             yield trial

@@ -77,9 +77,8 @@ def find_witness(case: Case, reads: list[Access]) -> RunViolation | None:
 def with_single_cause(case: Case, reads: list[Access], violation: RunViolation) -> RunViolation:
     """Add to a witness's message which answers alone would explain everything. The *reads* are the whole output."""
     causes = []
-    for line in violation.lines:
-        others = [read for read in reads if read.line != line]
-        if others and not first_violation(case, others):
+    for line in violation.lines if len(violation.lines) > 1 else ():
+        if not first_violation(case, [read for read in reads if read.line != line]):
             causes.append(f"line {line}")
     if not causes:
         return violation
@@ -108,26 +107,24 @@ def _minimal_witness(case: Case, reads: list[Access], last: int) -> list[Access]
     found = first_violation(case, answers)
     assert found
     rejected = found[0]
-    others = [read for read in answers if read.line < rejected.line]
-    return [*_minimal(others, lambda some: bool(first_violation(case, [*some, rejected]))), rejected]
+    return [*_minimal(answers, lambda some: bool(first_violation(case, [*some, rejected]))), rejected]
 
 
 def _supporting_commands(case: Case, witness: list[Access]) -> list[int]:
     """Return the lines of the puts whose values a witness shows, and of the stabilizes that its violation needs."""
-    before = {line: command for line, command in case.commands.items() if line < witness[-1].line}
     puts = [
         line
-        for line, command in before.items()
+        for line, command in case.commands.items()
         if any(line < read.line and (command.key, command.value) == (read.key, read.value) for read in witness)
     ]
-    stabilizes = [line for line, command in before.items() if command.name == "stabilize"]
+    stabilizes = [line for line, command in case.commands.items() if command.name == "stabilize"]
     return puts + _minimal(stabilizes, lambda some: bool(first_violation(case, witness, {*stabilizes} - {*some})))
 
 
 def _minimal[Item](items: list[Item], suffices: Callable[[list[Item]], bool]) -> list[Item]:
     """Return a minimal subset that suffices, given that all items together do. Earlier items are preferred."""
     needed: list[Item] = []
-    while items and not suffices(needed):
+    while not suffices(needed):
         # The shortest prefix that suffices can't do without its last item.
         index = bisect_left(range(len(items) - 1), True, key=lambda last: suffices(needed + items[: last + 1]))
         needed.append(items[index])

@@ -1,9 +1,11 @@
 """Running every submission on every test, and adding the marks up to scores."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections import defaultdict, deque
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import zip_longest
 from typing import NamedTuple
 
 from tools.grading.intake.submissions import Fault, Submission
@@ -11,6 +13,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.prefixes import PrefixSearch
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -18,6 +21,17 @@ from tools.grading.running.workspace import Job
 
 _MAX_LINES, _MAX_LINE_BYTES = 100, 1_000
 """How much of an output is searched for answers in another format."""
+
+RERUN_SECONDS = 30.0
+"""For all reruns of one submission."""
+
+_OVERHEAD_SECONDS = 0.05
+"""What starting and checking a rerun adds to the program's own time."""
+
+_MAX_KEPT_BYTES = 1 << 20
+"""How much of an output is kept for its reruns."""
+
+_RerunJobs = Generator[Job | None, RunResult | None]
 
 
 @dataclass(frozen=True)
@@ -33,6 +47,8 @@ class CaseResult:
     """The total time of all runs."""
     has_answers: bool = True
     """Whether any run answered a get, rightly or wrongly. Only a `Grader` finds that out."""
+    failed_runs: Mapping[Mark, RunResult] = field(default_factory=dict)
+    """What the reruns need. Only a `Grader` keeps them."""
 
     @property
     def correct_runs(self) -> int:
@@ -161,11 +177,55 @@ def has_answers(case: Case, stdout: bytes) -> bool:
     return resemble_answers(case, [*lines])
 
 
+def rerun(submission: Submission, results: list[CaseResult], workers: Workers, limits: Limits, seconds: float) -> None:
+    """Explain the failed ones of these *results* better, in place. Nothing else may be running on the workers."""
+    jobs, run = rerun_jobs(submission, results, limits, seconds), None
+    while job := jobs.send(run):
+        ((_, run),) = workers.run([job])
+
+
+def rerun_jobs(submission: Submission, results: list[CaseResult], limits: Limits, seconds: float) -> _RerunJobs:
+    """Yield each job of `rerun`, and receive its result. Finally, yield None."""
+    for result in _in_rerun_order(results):
+        shown = result.shown
+        search = PrefixSearch(result.case.with_pattern(submission.rules.pattern), result.failed_runs[shown], shown)
+        prefixes = search.reruns()
+        try:
+            prefix = next(prefixes)
+            while seconds > 0:
+                timeout = min(prefix.settings.timeout, seconds)
+                run = yield submission.job(None, input_of(prefix), limits._replace(seconds=timeout))
+                assert run
+                seconds -= run.seconds + _OVERHEAD_SECONDS
+                prefix = prefixes.send(run)
+        except StopIteration:
+            pass
+        except Exception as error:  # A bug here must not cost the marks.
+            diagnose(error)
+        marks = tuple(search.mark if mark is shown else mark for mark in result.marks)
+        results[results.index(result)] = replace(result, marks=marks)
+    yield None
+
+
+def _in_rerun_order(results: Sequence[CaseResult]) -> list[CaseResult]:
+    """Put the first test with each kind of failure first. Leave out hidden tests, which no student is shown."""
+    by_kind: dict[object, list[CaseResult]] = {}
+    for result in sorted(results, key=lambda result: result.number):
+        if not result.passed and result.case.settings.visibility != "hidden":
+            kinds = tuple(violation.kind for violation in result.shown.violations)
+            by_kind.setdefault((kinds, result.shown.startup_error), []).append(result)
+    return [result for results in zip_longest(*by_kind.values()) for result in results if result]
+
+
 class _Token(NamedTuple):
     """Identifies a run by the indexes of its submission and its case."""
 
     submission: int
     case: int
+
+
+_Graded = tuple[int, CaseResult | str]
+"""The index of a submission, with a result or the problem that stopped its grading."""
 
 
 class Grader:
@@ -185,28 +245,55 @@ class Grader:
         self._explain = explain
         self._explained: set[int] = set()
 
-    def grade(self, submissions: Sequence[Submission]) -> Iterator[tuple[int, CaseResult | str]]:
-        """Run all tests. Yield each result as it completes, with the index of its submission.
+    def grade(self, submissions: Sequence[Submission], rerun_seconds: float = RERUN_SECONDS) -> Iterator[_Graded]:
+        """Run all tests. Yield each result with the index of its submission, a failed one after the reruns.
 
         If the grader fails, yield the problem instead, and skip the rest of that submission.
         """
-        runs: dict[_Token, list[tuple[Mark, bool, float]]] = {}
+        runs: dict[_Token, list[tuple[Mark, bool, RunResult]]] = {}
+        failed: defaultdict[int, list[CaseResult]] = defaultdict(list)
+        tests_left = [len(self._cases)] * len(submissions)
         skipped: set[int] = set()
-        jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
-        for job, run in self._workers.run(jobs):
-            token: _Token = job.token
-            if token.submission in skipped:
+        reruns: deque[Job] = deque()  # The token of each is the function that takes its result.
+
+        def continue_reruns(index: int, jobs: _RerunJobs, previous: RunResult | None) -> Iterator[_Graded]:
+            if job := jobs.send(previous):
+                reruns.append(job._replace(token=partial(continue_reruns, index, jobs)))
+            else:
+                yield from ((index, result) for result in failed.pop(index))
+
+        tests = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
+        for job, run in self._run(tests, reruns):
+            if callable(job.token):
+                yield from job.token(run)
                 continue
-            done = runs.setdefault(token, [])
+            index, number = job.token
+            if index in skipped:
+                continue
+            done = runs.setdefault(job.token, [])
             try:
-                done.append((*self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
+                done.append((*self._mark(number, run, submissions[index].rules.pattern), _shortened(run)))
             except Exception as error:
-                skipped.add(token.submission)
-                yield token.submission, diagnose(error)
-            if len(done) == self._cases[token.case].settings.runs:
-                marks, answered, seconds = zip(*runs.pop(token), strict=True)
-                case = self._cases[token.case]
-                yield token.submission, CaseResult(case, token.case + 1, marks, round(sum(seconds), 3), any(answered))
+                skipped.add(index)
+                yield index, diagnose(error)
+            if len(done) < self._cases[number].settings.runs:
+                continue
+            result = _combine(self._cases[number], number + 1, runs.pop(job.token))
+            if result.passed:
+                yield index, result
+            else:
+                failed[index].append(result)
+            tests_left[index] -= 1
+            if not tests_left[index]:
+                jobs = rerun_jobs(submissions[index], failed[index], self._limits, rerun_seconds)
+                yield from continue_reruns(index, jobs, None)
+
+    def _run(self, jobs: Iterator[Job], urgent: deque[Job]) -> Iterator[tuple[Job, RunResult]]:
+        """Run the *jobs*. Those that are added to *urgent* meanwhile go first."""
+        while True:
+            yield from self._workers.run(iter(lambda: urgent.popleft() if urgent else next(jobs, None), None))
+            if not urgent:  # Otherwise they came after the workers had found no more jobs.
+                return
 
     def _jobs(self, submissions: Sequence[Submission]) -> Iterator[Job]:
         for index, submission in enumerate(submissions):
@@ -224,7 +311,7 @@ class Grader:
             raise GraderError(failure)
         case = self._cases[number].with_pattern(pattern)
         marked = mark(case, run, partial(self._with_reasons, number))
-        return marked, marked.correct or bool(marked.suggested_pattern) or has_answers(case, run.stdout)
+        return marked, bool(marked.suggested_pattern) or has_answers(case, run.stdout)
 
     def _with_reasons(self, number: int, case: Case) -> Case:
         """Add the explanations of a test to one of its cases. They are computed once."""
@@ -234,8 +321,19 @@ class Grader:
         return replace(case, reasons=self._cases[number].reasons)
 
 
+def _shortened(run: RunResult) -> RunResult:
+    return run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")
+
+
+def _combine(case: Case, number: int, runs: Sequence[tuple[Mark, bool, RunResult]]) -> CaseResult:
+    """Make the result of a test from each run's mark, whether it has answers, and the run itself."""
+    marks, answered, _ = zip(*runs, strict=True)
+    failed = {mark: run for mark, _, run in runs if not mark.correct}
+    return CaseResult(case, number, marks, round(sum(run.seconds for *_, run in runs), 3), any(answered), failed)
+
+
 def collect(
-    submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult | str]], cases: Sequence[Case]
+    submissions: Sequence[Submission], results: Iterator[_Graded], cases: Sequence[Case]
 ) -> Iterator[tuple[int, SubmissionResult]]:
     """Group results by submission, and yield each submission's, with its index, as soon as it is complete."""
     found: dict[int, list[CaseResult]] = {}
@@ -249,7 +347,7 @@ def collect(
         done = found.setdefault(index, [])
         done.append(result)
         if len(done) == len(cases):
-            yield index, result_of(submissions[index], sorted(done, key=lambda test: test.number), cases)
+            yield index, result_of(submissions[index], sorted(found.pop(index), key=lambda test: test.number), cases)
 
 
 def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequence[Case]) -> SubmissionResult:

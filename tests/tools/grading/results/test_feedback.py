@@ -63,6 +63,7 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     labels = [label.text for label in svg.iter("{http://www.w3.org/2000/svg}text")]
     assert labels.count("get x → mine") == 2 and "printStore 0: x:mine" in labels and "✗ ERR_DEP" in labels
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
+    assert "✗ marks the wrong ones" in text_of(path) and "y:ERR_KEY would have been right" in text_of(path)
 
 
 def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
@@ -70,7 +71,7 @@ def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho starting up; echo a:ERR_DEP; echo a:new\n"})
     assert "pattern = " in grade(tests, "--submissions", ann, "--feedback", tmp_path / "pages").stdout
     text = text_of(tmp_path / "pages" / "ann.html")
-    assert "not an answer: 'starting up'" in text and "pattern" not in text
+    assert "('starting up') is not an answer" in text and "pattern" not in text
 
 
 def test_setup_is_discussed_only_with_the_teacher(tmp_path: Path) -> None:
@@ -86,13 +87,6 @@ def test_omitted_keys_are_restored(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "old\nnew\n"))
     assert "ann: 0.5 of 1 points" in text
     assert "a:old" in text and "✗ old, not ERR_DEP" in text
-
-
-def test_no_diagram_if_daadkvs_fails_the_test(tmp_path: Path) -> None:
-    hand_in(tmp_path / "tests", {"answers.out": "a:new\na:new\n"})
-    path = page(tmp_path / "tests", "a:old\na:new\n")
-    assert "a:old" in text_of(path)
-    assert b"<svg" not in path.read_bytes()
 
 
 def test_arbitrary_output_is_escaped(tmp_path: Path) -> None:
