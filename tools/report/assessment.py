@@ -12,7 +12,7 @@ from typing import Any, get_args
 from base.system.display import shown
 from base.system.text import clean, is_blank_or_comment, lines_of, read_file, stripped
 from control.language import grammar
-from control.language.examples import DIRECTION
+from control.language.directions import parse_direction
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400
@@ -151,7 +151,7 @@ def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, Scr
     for number, text in enumerate(map(stripped, raw), 1):
         while following and not following[0].where:  # a problem that belongs to no line
             merged.append(following.popleft())
-        if text.startswith(DIRECTION.encode()):
+        if parse_direction(text):
             continue
         words = stripped(text.lstrip(b"#"))
         if number in ran:

@@ -12,7 +12,8 @@ from base.system.text import stripped
 from control.console.interactive.questions import ENTER, ESCAPE, QuestionConsole, ask
 from control.console.output.status import wrapped
 from control.console.output.text_output import line_formatter
-from control.language.examples import DIRECTION, script_path
+from control.language.directions import parse_direction
+from control.language.examples import script_path
 from control.language.script_reader import Script, ScriptStep
 from control.output_paths import is_own_output
 
@@ -83,7 +84,7 @@ class Player:
 
     def _show(self, line: bytes) -> None:
         """Show a line with its number, which `why` accepts. Long comments are word-wrapped."""
-        if stripped(line).startswith(DIRECTION.encode()):
+        if parse_direction(line):
             return
         self._line = line
         if len(line) > MAX_SHOWN_BYTES:

@@ -14,8 +14,9 @@ from tools.report.timeline import RunTimeline, ScriptLine
         ("stabilize\n\n# Answer: a\n# b\n#\n# c\n", ["# Answer: a b", "# c"]),
         ("stabilize\n# reached\njoinServer 0\n# not reached\n", ["# reached"]),
         ("# a\n# Play: show clocks\n# b\n\n  # Play: show key k\n# c\nstabilize\n", ["# a b", "# c"]),
+        ("# Play: with it\nstabilize\n", ["# Play: with it"]),
     ],
-    ids=["after the last command", "run that ended early", "directions"],
+    ids=["after the last command", "run that ended early", "directions", "not a direction"],
 )
 def test_comments(script: str, comments: list[str], tmp_path: Path) -> None:
     number = script.splitlines().index("stabilize") + 1

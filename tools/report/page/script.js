@@ -175,5 +175,5 @@ export function isComment({ text }) {
 
 /** Returns whether a lesson's comment reveals the output of the preceding command. */
 export function isAnswer({ text }) {
-  return text.startsWith("# Answer:");
+  return /^# answer\s*:/i.test(text);
 }

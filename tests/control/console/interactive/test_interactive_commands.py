@@ -170,10 +170,10 @@ def test_paused_script_ignores_later_edits(tmp_path: Path) -> None:
 
 
 def test_script_runs_if_it_cannot_be_copied(tmp_path: Path) -> None:
-    script = write_script(tmp_path, "# first\n" + "# Play: not shown\n" * 10_000 + "# last\n")
+    script = write_script(tmp_path, "# first\n" + "# Play: show clocks\n" * 10_000 + "# Play: last\n")
     limited = ["sh", "-c", 'ulimit -f 100 && exec "$@"', "sh", *command()]
     with Terminal(tmp_path, program=limited) as terminal:
-        assert terminal.do(f"run {script}") == ["  1 # first", "10002 # last"]
+        assert terminal.do(f"run {script}") == ["  1 # first", "10002 # Play: last"]
 
 
 def test_long_comments_wrap(tmp_path: Path) -> None:

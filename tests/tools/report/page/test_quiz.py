@@ -91,13 +91,13 @@ def test_values_that_look_alike(tmp_path: Path, chromium: Any) -> None:
 
 @pytest.mark.long
 def test_conclusion_is_hidden_until_the_last_answer(tmp_path: Path, chromium: Any) -> None:
-    script = "joinServer 0\njoinClient 5 0\n# Which?\nget 5 k\n# Answer: none.\n#\n# Nobody wrote.\n"
+    script = "joinServer 0\njoinClient 5 0\n# Which?\nget 5 k\n#answer: none.\n#\n# Nobody wrote.\n"
     (tmp_path / "script").write_text(script)
     report = make_report(tmp_path, record(script, tmp_path / "trace"), "--script", tmp_path / "script")
     with opened(chromium, report, "?quiz") as page:
         assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: …", "…"]
         page.click("#details .choices button")
-        assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: none.", "Nobody wrote."]
+        assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "answer: none.", "Nobody wrote."]
 
 
 @pytest.mark.long
