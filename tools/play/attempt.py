@@ -3,7 +3,7 @@
 goals.py searches this record. As in entries.py, a *version* is the line of the put that wrote it.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -12,7 +12,7 @@ from base.formats.commands import CommandName
 from control.language import grammar
 from node.protocol.shaping import Shape
 from router import find_partitions
-from tools.play.entries import ClusterChange, Entry
+from tools.play.entries import Clock, ClusterChange, Entry
 from tools.play.live_cluster import held_versions
 
 
@@ -123,6 +123,7 @@ class Attempt:
         self.commands = {line: entry for line, entry in enumerate(entries, 1) if entry["type"] != "skipped"}
         """The entry of each line that has a command, successful or not."""
         self.steps = [Step(0, 0, ClusterState(), [])]
+        self._clocks: dict[int, Clock] = {}
         self._arrivals: dict[int, dict[int, Step]] = defaultdict(dict)
         for line, entry in enumerate(entries, 1):
             for position, change in enumerate(entry["changes"]):
@@ -137,6 +138,7 @@ class Attempt:
 
     def _add(self, step: Step, change: ClusterChange) -> None:
         self.steps.append(step)
+        self._clocks |= change.get("clocks", {})
         for (server, _), versions in held_versions(change).items():
             for version in versions:
                 self._arrivals[version].setdefault(server, step)
@@ -165,6 +167,12 @@ class Attempt:
     def reached(self, write: Step, until: Step) -> set[int]:
         """Return the servers that have held a version at any time up to a step."""
         return {server for server, step in self._arrivals[write.version].items() if step.index <= until.index}
+
+    def rivals(self, put: Step, servers: set[int]) -> list[int]:
+        """Return the versions of a put's key that these servers hold now, and that its clock does not cover."""
+        held = {version for server in servers for version in self.now.siblings(server, put.key)}
+        own = Counter(self._clocks.get(put.version))
+        return sorted(version for version in held if not Counter(self._clocks.get(version)) <= own)
 
     def stabilized(self, puts: Iterable[Step]) -> Iterator[tuple[Step, Step]]:
         """Pair each put with each later stabilize that could move it: its server is running, and still holds it."""

@@ -293,6 +293,8 @@ def _merges(attempt: Attempt, put: Step, items: set[str], servers: set[int]) -> 
     for step in attempt.after(put):
         if all(step.state.siblings(server, put.key) == [put.version] for server in servers):
             return None
+    if rivals := attempt.rivals(put, servers):
+        return f"The carts in lines {rivals[0]} and {put.line} are concurrent. Merge them at a server that holds both."
     return f"The cart in line {put.line} has all the items, but is not yet the only version on both servers."
 
 
