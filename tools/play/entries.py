@@ -8,6 +8,7 @@ Timestamps and incarnation numbers differ from run to run, so the page gets name
 from typing import Literal, NotRequired, TypedDict
 
 from base.formats.commands import CommandName
+from tools.play.outline import Outline
 
 WAITING, QUEUED, RUNNING, DONE = range(4)
 """The states of an entry. A lesson's lines are WAITING until the user continues."""
@@ -151,6 +152,7 @@ class ScriptUpdate(TypedDict):
     """If that command has removed the later lines, how many lines it has kept."""
     deviations: dict[DeviationCause, int]
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
+    outline: Outline
     gossip: bool
     interval: float
     count: int
@@ -164,6 +166,7 @@ class ExerciseProgress(TypedDict):
     task: str
     missing: str | None
     """What is left to do, or None if the exercise is solved."""
+    is_sample: bool
 
 
 class Update(ScriptUpdate):

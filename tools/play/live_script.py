@@ -29,6 +29,7 @@ from daadkvs import DaadkvsError, Run
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, ClusterChange, Entry, LineResult, ScriptUpdate
+from tools.play.lessons import HEADER
 from tools.play.live_cluster import LiveCluster
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
@@ -37,8 +38,6 @@ from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
 """How often an idle cluster is checked for deaths and gossip."""
-
-HEADER = "# Made with daadkvs play"
 
 
 class LiveScript:
@@ -117,6 +116,7 @@ class LiveScript:
                 "inserted": self._inserted,
                 "branch": self._branch,
                 "deviations": self._source.lesson.deviations(self._entries, self._gossips),
+                "outline": self._source.lesson.outline(self._entries),
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
@@ -167,12 +167,11 @@ class LiveScript:
                 return
             if lines != old:
                 self._begin_change()
+                self._source = self._source._replace(lesson=OriginalLesson(lines))
             if place is not None and lessons.is_lesson(lines):
                 self._rewrite(lines, stop_after_edit(old, lines, min(place, self._released)))
                 self._replayed = self._released
             else:
-                if not lessons.is_lesson(old):
-                    self._source = self._source._replace(lesson=OriginalLesson(lines))
                 self._rewrite(lines, len(lines))
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:

@@ -17,7 +17,7 @@ def assert_declared(value: Any, kind: Any) -> None:
         assert value.keys() <= fields.keys(), kind
         for name, item in value.items():
             assert_declared(item, fields[name])
-    elif value and get_origin(kind) in (dict, list):
+    elif get_origin(kind) in (dict, list):
         for item in value.values() if isinstance(value, dict) else value:
             assert_declared(item, get_args(kind)[-1])
     else:

@@ -340,7 +340,7 @@ function onUpdate(latest) {
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
-  if (isLesson()) caption.place.follow(timeline.entries, latest.title);
+  if (isLesson()) caption.place.follow(timeline.entries, latest.outline);
   timeNextLine();
   playback.follow(latest, destination);
   if (bookmark) restoreControls(bookmark);
