@@ -8,9 +8,6 @@ EXAMPLES = os.path.join(ROOT, "examples")
 
 SCRIPT_ENDING = ".txt"
 
-DIRECTION = "# Play: "
-"""The start of a comment that directs the page of `daadkvs play`, and is not meant for the reader."""
-
 
 def example_names() -> list[str]:
     """List the short names of the example scripts, such as `tour` and `2-sessions`."""

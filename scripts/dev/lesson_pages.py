@@ -1,7 +1,6 @@
 """Run the lessons in examples/ and render their pages for docs/lessons/.
 
-In a lesson's script, a paragraph of comments asks a question, commands follow, and a paragraph that starts with
-`Answer: ` answers it. The page collapses the output and the answer, so that the reader can think first.
+A page collapses the output and the answer of each step, so that the reader can think first.
 """
 
 import json
@@ -19,10 +18,10 @@ from checking.history.verdict import check_stream, format_verdict
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
-from control.language.examples import DIRECTION
 from daadkvs import Answer, Run
 from scripts.dev.driver import ROOT
-from tools.play.lessons import ANSWER, LET_GOSSIP, REMOVE_DISK, UNLISTED, catalogue, is_command
+from tools.play.lessons import ANSWER, REMOVE_DISK, UNLISTED, catalogue, is_command, title_of
+from tools.play.outline import read_outline
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
@@ -203,39 +202,20 @@ def _listing(commands: NumberedLines) -> str:
 
 
 def _steps(lesson: LessonRun) -> Iterator[str]:
-    (_, title), *lines = enumerate(lesson.script.splitlines(), 1)
-    yield title
-    commands: NumberedLines = []
-    for kind, block in groupby(lines, key=lambda line: _kind(line[1])):
-        if kind == "command":
-            yield from _answer(lesson, commands)
-            commands = list(block)
-            yield _listing(commands)
-        elif kind == "comment":
-            text = "\n".join(line for _, line in block).removeprefix("#\n")
-            first, *rest = (part.replace("\n# ", " ") for part in text.split("\n#\n"))
-            opening = capital(first.removeprefix(ANSWER).lstrip())
-            paragraphs = [_paragraph(part.removeprefix("# ")) for part in (opening, *rest)]
-            if first.startswith(ANSWER):
-                yield from _answer(lesson, commands, *paragraphs)
-            else:
-                yield from _answer(lesson, commands)
-                yield from paragraphs
-            commands = []
-        elif kind == "direction" and any(line == LET_GOSSIP for _, line in block):
+    lines = lesson.script.splitlines()
+    yield f"# {title_of(lines)}"
+    for step in read_outline(lines)["steps"]:
+        yield from map(_paragraph, step["question"])
+        if "gossip" in step["directions"]:
             yield (
                 "([Play](../play.md) waits for gossip here, and times each hop. A script can't, "
                 "so it uses `stabilize`.)"
             )
-    yield from _answer(lesson, commands)
-
-
-def _kind(line: str) -> str:
-    if not line:
-        return "blank"
-    if line.startswith(DIRECTION):
-        return "direction"
-    return "comment" if line.startswith("#") and not REMOVE_DISK.fullmatch(line) else "command"
+        block = range(step["commands"][0], step["commands"][-1] + 1)
+        commands = [(index + 1, lines[index]) for index in block if lines[index].strip()]
+        yield _listing(commands)
+        pages = [capital(ANSWER.sub("", page, 1)) if ANSWER.match(page) else page for page in step["answer"]]
+        yield from _answer(lesson, commands, *map(_paragraph, pages))
 
 
 def _answer(lesson: LessonRun, commands: NumberedLines, *paragraphs: str) -> Iterator[str]:

@@ -46,8 +46,7 @@ class PlayApi:
         lines = self.script.lines()
         if exercise := lessons.find_exercise(lines):
             return f"{lessons.catalogue()[exercise.lesson].title} · exercise {exercise.number + 1}"
-        lesson = lessons.find_lesson(lines)
-        return lesson.title if lesson else self.script.file_name or UNTITLED
+        return (lessons.is_lesson(lines) and lessons.title_of(lines)) or self.script.file_name or UNTITLED
 
     def open(self, data: bytes, file_name: str = "", adjusts_gossip: bool = False) -> None:
         """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError.
@@ -137,7 +136,8 @@ class PlayApi:
         }
 
     def _progress(self, exercise: lessons.Exercise) -> ExerciseProgress:
-        return {"task": exercise.task, "missing": goals.find_missing_part(exercise, self.script.executed())}
+        missing = goals.find_missing_part(exercise, self.script.executed())
+        return {"task": exercise.task, "missing": missing, "is_sample": exercise.is_solution_in(self.script.lines())}
 
 
 def _line_count(field: Any) -> int | None:

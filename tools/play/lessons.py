@@ -4,29 +4,32 @@ Each file in examples/exercises/ belongs to the lesson of the same name. An exer
 comment, followed by the commands of a solution. Lines that start with `> ` are the output of the preceding command.
 goals.py decides whether an exercise is solved.
 
-A comment that starts with `# Play: ` is a *direction* for the block of commands after it. docs/play.md lists them.
-One that starts with `#> ` is a *note* of the user's, and is never part of a lesson or an exercise.
+A comment that starts with `# Play:` is a *direction* for the commands after it, and one that starts with `#> ` is a
+*note*, which is shown among the commands. Other comments are a lesson's *text*, which outline.py places on pages.
 """
 
 import re
 from collections.abc import Sequence
 from functools import cache
-from itertools import dropwhile, takewhile
+from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import capital
 from base.system.text import is_blank_or_comment, stripped
 from control.language import grammar
-from control.language.examples import DIRECTION, EXAMPLES, example_names
+from control.language.examples import EXAMPLES, example_names
 
-ANSWER = "# Answer:"
+ANSWER = re.compile(r"answer\s*:\s*", re.IGNORECASE)
+DIRECTION = re.compile(r"#+\s*play\s*:", re.IGNORECASE)
+HEADER = "# Made with daadkvs play"
 NOTE = "#> "
 EXERCISE = "# Exercise: "
-LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
+SOLUTION = "# A solution:"
+LET_GOSSIP = "# Play: let gossip do the work of stabilize"
 
-REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
-"""The comment at which the reader deletes a server's data, which is not possible in play."""
+REMOVE_DISK = re.compile(r"#> now, in another terminal: rm -r DIR/(server-\d+)")
+"""The note at which the reader deletes a server's data, which is not possible in play."""
 
 POSITIONS = {"first-steps": "0", "shopping-cart": "3"}
 """Lessons are sorted by name. One without a number is sorted as if it had this name."""
@@ -76,7 +79,11 @@ class Exercise(NamedTuple):
 
     def solution(self) -> list[str]:
         """Return the task and its solution as a script."""
-        return [*self.comments, "", "# A solution:", *self.commands]
+        return [*self.comments, "", SOLUTION, *self.commands]
+
+    def is_solution_in(self, lines: Sequence[str]) -> bool:
+        """Return whether a script has the whole sample solution, under its heading."""
+        return "\n".join([SOLUTION, *self.commands, ""]) in "".join(f"{plain(line)}\n" for line in lines)
 
 
 class Lesson(NamedTuple):
@@ -136,7 +143,7 @@ def is_lesson(lines: Sequence[str]) -> bool:
 
 def has_answer(lines: Sequence[str]) -> bool:
     """Return whether any of the lines starts an answer."""
-    return any(comment_in(line).startswith(ANSWER) for line in lines)
+    return any(ANSWER.match(text_in(line)) for line in lines)
 
 
 def find_name(lines: Sequence[str]) -> str | None:
@@ -151,20 +158,29 @@ def assumes_no_gossip(lines: Sequence[str]) -> bool:
     return name not in WITH_GOSSIP if name else is_lesson(lines)
 
 
+def title_of(lines: Sequence[str]) -> str:
+    """Return a lesson's first line of text, or "" if a command comes first."""
+    return next(filter(None, map(text_in, lines[: next_command(lines, 0)])), "")
+
+
 def first_stop(lines: Sequence[str]) -> int:
-    """Return how many lines run when a lesson is opened: its first block of commands, up to any get or printStore."""
-    start = next_command(lines, 0)
-    stop = next_stop(lines, start)
-    printing = (index for index in range(start, stop) if _command_name(lines[index]) in ("get", "printStore"))
-    return next(printing, stop)
+    """Return how many lines run when a lesson is opened: its first step, unless that has output or an answer.
+
+    Of such a step, only the initial joins run, and at least one command waits.
+    """
+    stop = next_stop(lines, next_command(lines, 0))
+    names = {
+        index: grammar.leading_command(line.encode()) for index, line in enumerate(lines[:stop]) if is_command(line)
+    }
+    if stop < len(lines) and not has_answer(lines[:stop]) and {"get", "printStore"}.isdisjoint(names.values()):
+        return stop
+    others = (index for index, name in names.items() if name not in ("joinServer", "joinClient"))
+    return next(others, max(names, default=stop))
 
 
 def next_stop(lines: Sequence[str], start: int) -> int:
-    """Return the end of the step at *start*: a block of commands, its answer, and the next question."""
-    stop = start
-    while stop < len(lines) and _is_in_block(lines[stop]):
-        stop += 1
-    return next_command(lines, stop)
+    """Return the end of the step at *start*: its commands, its answer, and the next question."""
+    return next_command(lines, next((index for index in range(start, len(lines)) if text_in(lines[index])), len(lines)))
 
 
 def next_command(lines: Sequence[str], start: int) -> int:
@@ -173,11 +189,11 @@ def next_command(lines: Sequence[str], start: int) -> int:
 
 
 def is_left_to_gossip(lines: Sequence[str]) -> bool:
-    """Return whether the last line is a stabilize, and the comment before its block says to let gossip do its work."""
-    if _command_name(lines[-1]) != "stabilize":
+    """Return whether the last line is a stabilize, and a direction of its step says to let gossip do its work."""
+    if grammar.leading_command(lines[-1].encode()) != "stabilize":
         return False
-    before_block = dropwhile(_is_in_block, reversed(lines))
-    return LET_GOSSIP in map(comment_in, takewhile(lambda line: not is_command(line), before_block))
+    directions = [index for index, line in enumerate(lines) if comment_in(line) == LET_GOSSIP]
+    return bool(directions) and next_stop(lines, next_command(lines, directions[-1])) == len(lines)
 
 
 def as_added_to(script: Sequence[str], typed: Sequence[str]) -> list[str]:
@@ -185,12 +201,18 @@ def as_added_to(script: Sequence[str], typed: Sequence[str]) -> list[str]:
     if not is_lesson([*script, *typed]) and not find_exercise([*script, *typed]):
         return [*typed]
     texts = filter(None, (line if is_command(line) else comment_in(line) for line in typed))
-    return [text if _is_in_block(text) else NOTE + text.removeprefix("#").lstrip() for text in texts]
+    return [text if is_command(text) or _is_note(text) else NOTE + text.removeprefix("#").lstrip() for text in texts]
 
 
-def _is_in_block(line: str) -> bool:
-    """Return whether a line continues a block of commands."""
-    return is_command(line) or f"{comment_in(line)} ".startswith(NOTE)
+def _is_note(comment: str) -> bool:
+    return f"{comment} ".startswith(NOTE)
+
+
+def text_in(line: str) -> str:
+    """Return the words of a comment that is part of a lesson's text, or "" for any other line."""
+    comment = comment_in(line)
+    is_text = not (_is_note(comment) or DIRECTION.match(comment) or comment.startswith(HEADER))
+    return comment.lstrip("#").strip() if is_text else ""
 
 
 def is_command(line: str) -> bool:
@@ -211,7 +233,3 @@ def plain(line: str) -> str:
     except grammar.CommandError:
         command = None
     return (command.line if command else stripped(line.encode())).decode()
-
-
-def _command_name(line: str) -> str | None:
-    return grammar.leading_command(line.encode())

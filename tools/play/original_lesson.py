@@ -9,19 +9,21 @@ from difflib import SequenceMatcher
 
 from tools.play import lessons
 from tools.play.entries import DeviationCause, Entry
+from tools.play.outline import Outline, read_outline
 
 
 class OriginalLesson:
     """The lines of a lesson. The *origin* of a line of the script is its index here, or None if the user added it."""
 
     def __init__(self, script: Sequence[str]) -> None:
-        """Find the lesson in a script that is being opened. It has no lines if the script is not a lesson.
+        """Find the lesson in a script that is being opened or edited. It has no lines if the script is not a lesson.
 
-        A script with all the text of a bundled lesson is that lesson, which the user has saved with other commands.
+        A script with exactly the text of a bundled lesson is that lesson, though the user may have changed its
+        commands. Any other is the user's own, as it is written.
         """
         self.lines = script if lessons.is_lesson(script) else []
-        bundled, comments = lessons.find_lesson(script), map(lessons.comment_in, script)
-        if bundled and all(comment in comments for comment in filter(None, map(lessons.comment_in, bundled.lines))):
+        bundled = lessons.find_lesson(script)
+        if bundled and _text(script) == _text(bundled.lines):
             self.lines = bundled.lines
         self.allows_gossip = bundled is not None and bundled.name in lessons.WITH_GOSSIP
         self._plain = [*map(lessons.plain, self.lines)]
@@ -34,6 +36,11 @@ class OriginalLesson:
             for origin, start, size in matcher.get_matching_blocks():
                 origins[start : start + size] = range(origin, origin + size)
         return origins
+
+    def outline(self, entries: Sequence[Entry]) -> Outline:
+        """Return the steps of the script, including the user's commands. There are none if it is not a lesson."""
+        added = {index for index, entry in enumerate(entries) if entry["origin"] is None}
+        return read_outline([entry["plain"] for entry in entries] if self.lines else [], added)
 
     def stop_after(self, passed: Sequence[Entry]) -> int:
         """Return how many of the lesson's lines have run for a user who has passed these entries."""
@@ -67,6 +74,10 @@ class OriginalLesson:
                 yield "failure", index
             if lessons.REMOVE_DISK.fullmatch(entry["plain"]):
                 yield "disk", index
+
+
+def _text(lines: Sequence[str]) -> list[str]:
+    return [*filter(None, map(lessons.text_in, lines))]
 
 
 def _can_change_cluster(plain: str) -> bool:

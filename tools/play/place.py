@@ -2,15 +2,13 @@
 
 from collections.abc import Sequence
 
-from control.language.examples import DIRECTION
 from tools.play import lessons
 
 
 def is_same_lesson(old: Sequence[str], new: Sequence[str], place: int) -> bool:
     """Return whether *old* is a lesson, and *new* has kept any of its prose before *place*, if there was some."""
-    comments = map(lessons.comment_in, old[:place])
-    prose = {comment for comment in comments if comment.strip("#") and not comment.startswith(DIRECTION)}
-    return lessons.is_lesson(old) and (not prose or not prose.isdisjoint(map(lessons.comment_in, new)))
+    prose = {*map(lessons.text_in, old[:place])} - {""}
+    return lessons.is_lesson(old) and (not prose or not prose.isdisjoint(map(lessons.text_in, new)))
 
 
 def stop_after_edit(old: Sequence[str], new: Sequence[str], place: int) -> int:
@@ -23,9 +21,8 @@ def stop_after_edit(old: Sequence[str], new: Sequence[str], place: int) -> int:
     before = _edit_distances(old[:place], new)
     after = _edit_distances(old[place:][::-1], new[::-1])[::-1]
     moved = min(range(len(new) + 1), key=lambda split: before[split] + after[split])
-    stop = lessons.next_command(new, moved)
-    is_over = lessons.next_command(old, place) == len(old) and not lessons.has_answer(new[stop:])
-    return len(new) if is_over else stop
+    is_over = lessons.next_command(old, place) == len(old) and not any(map(lessons.text_in, new[moved:]))
+    return len(new) if is_over else lessons.next_command(new, moved)
 
 
 def _edit_distances(old: Sequence[str], new: Sequence[str]) -> list[int]:

@@ -45,10 +45,6 @@ def test_every_exercise_has_a_goal() -> None:
     assert counts == {name: len(goals) for name, goals in GOALS.items()}
 
 
-def test_opening_stops_before_output() -> None:
-    assert first_stop(["# What is stored?", "joinServer 0", "printStore 0", "# Answer: nothing"]) == 2
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("name", EXERCISES)
 def test_solution_is_accepted(name: str) -> None:
@@ -82,7 +78,7 @@ def test_gossip_runs_only_in_the_marked_step(tmp_path: Path) -> None:
     (tmp_path / "run").mkdir()
     with played(tmp_path / "run", "--gossip-interval=0.001", str(tmp_path / "lesson")) as play:
         play.post("gossip", on=False)
-        for _ in range(3):
+        for _ in range(2):
             play.post("go-on")
         entries = play.until_done()
     assert [entry["answer"] for entry in entries if "answer" in entry] == ["ERR_KEY", "a"]
@@ -170,15 +166,30 @@ def test_failure_differs_until_the_lesson_is_restored(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_lost_disk_differs_from_its_line_on(play: PlayProcess) -> None:
     open_file(play, catalogue()["6-lost-disk"].lines, 3)
-    assert deviations(play) == {"disk": "# now, in another terminal: rm -r DIR/server-1"}
+    assert deviations(play) == {"disk": "#> now, in another terminal: rm -r DIR/server-1"}
 
 
 @pytest.mark.long
-def test_edited_lesson_of_the_users_own(play: PlayProcess) -> None:
-    text = "joinServer 0\njoinClient 1 0\n# Put?\nput 1 k v\n# Answer: yes\n# Get?\nget 1 k\n# Answer: v\n"
-    for old, new, expected in (("", "", {}), ("Put?", "Write?", {}), ("k v", "k w", {"commands": "put 1 k w"})):
-        play.post("write", text=text.replace(old, new))
-        assert deviations(play) == expected
+@pytest.mark.parametrize("start", ["editor", "file"])
+def test_text_that_the_user_wrote_is_the_lesson(start: str, play: PlayProcess) -> None:
+    step = ["", "# Is it there?", "put 10 k v", "# Answer: yes."]
+    lines = ["joinServer 0", "joinClient 10 0", *step]
+    if start == "file":
+        lines = [*catalogue()["2-sessions"].lines, *step]
+        open_file(play, lines, 9)
+        assert deviations(play) == {}
+    longer = [*lines, "", "# And now?", "get 10 k", "# Answer: v."]
+    for version in (lines, longer, [line.replace("k v", "k w") for line in longer]):
+        play.post("write", text="\n".join(version))
+        assert deviations(play) == {}
+    play.do("put 10 k typed")
+    assert deviations(play) == {"commands": "put 10 k typed"}
+    play.post("restore-lesson", place=len(play.lines()))
+    assert play.lines() == version
+    for _ in range(3):
+        play.post("undo")
+    play.post("restore-lesson", place=len(play.lines()))
+    assert play.lines() == longer
 
 
 @pytest.mark.long

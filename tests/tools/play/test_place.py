@@ -20,7 +20,8 @@ def parse(text: str) -> tuple[list[str], int]:
         ("join #Q typo | get #A", "join #Q fixed | print #A"),
         ("join #Q | get #A", "join #Q | get #A #Q get #A"),
         ("join #Q get #A | #R put #A", "join #Q get #A #new | print #A #R put #A"),
-        ("join #Q get #A |", "join #Q get #A #mine put get |"),
+        ("join #Q get #A |", "join #Q get #A put get |"),
+        ("join #Q get #A |", "join #Q get #A #mine | put get"),
         ("join #Q get #A |", "join #Q get #A #new | put #A"),
     ],
 )

@@ -13,7 +13,8 @@ import { LessonPlace } from "./lesson-place.js";
 const MAX_FACTS = 6;
 
 /** Returns a text in which the parts between backticks are code. */
-const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part));
+const withCode = (text = "") =>
+  text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? element("code", {}, part) : part));
 
 export class Caption {
   /** `actions` has the functions showFirstLesson and showSolution, and those that LessonPlace and lessonCaption need. */
@@ -37,9 +38,9 @@ export class Caption {
   render(view) {
     const content = this.content(view);
     const { topic, warning, context, sentence, facts = [], result, label, action, forward, back, step } = content;
-    update(byId("topic"), topic);
+    update(byId("topic"), withCode(topic));
     update(byId("deviation"), warning);
-    update(byId("context"), context);
+    update(byId("context"), withCode(context));
     update(byId("sentence"), topic ? withCode(sentence) : sentence); // a hint may quote the user's values
     update(byId("facts"), abridged(facts, MAX_FACTS), result);
     byId("caption").classList.toggle("guided", Boolean(topic));
@@ -53,11 +54,10 @@ export class Caption {
     return { sentence: hint(view), ...offer };
   }
 
-  exercise({ status, timeline, playback }) {
+  exercise({ status, playback }) {
     if (playback.isAtEnd || !this.progress) this.progress = status.exercise; // not before the picture shows it
-    const { task, missing } = this.progress;
+    const { task, missing, is_sample: isSolution } = this.progress;
     const solved = missing === null;
-    const isSolution = timeline.entries.some(({ plain }) => plain === "# A solution:");
     const verdict = solved
       ? `✓ Solved${isSolution ? " by the sample solution" : ""}`
       : [element("b", {}, "Not solved yet. "), withCode(missing)];

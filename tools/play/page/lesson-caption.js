@@ -6,8 +6,6 @@ import { button, element, seconds, shorten } from "./elements.js";
 import { labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
-const paragraphsOf = (text) => text.trim().split(/\s*\n\s*/);
-
 function outputFact(entry) {
   const output = outputOf(entry);
   if (!output.length) return [];
@@ -37,12 +35,14 @@ export function lessonCaption(view, place, actions) {
     pages[index] = page;
     actions.redraw();
   };
-  const total = steps.findLastIndex(({ question, answer }) => question || answer);
-  const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
-  const paragraphs = paragraphsOf(step.question);
-  const isAnswered = step.isOver && Boolean(step.answer);
+  const total = steps.findLastIndex(({ question, answer }) => question.length || answer.length);
+  const numberOf = (position) => position + (steps[0].answer.length ? 1 : 0); // a mere setup is not counted
+  const isNumbered = numberOf(index) > 0 && index <= total;
+  const title = isNumbered ? `${status.title} · step ${numberOf(index)} of ${numberOf(total)}` : status.title;
+  const { question: paragraphs, answer: answers } = step;
+  const isAnswered = step.isOver && answers.length > 0;
   const isAsking = !isAnswered && (index === 0 || !place.hasRun(step.firstOriginalCommand));
-  const lastPage = paragraphs.length - 1;
+  const lastPage = Math.max(paragraphs.length - 1, 0);
   const page = isAsking ? Math.min(place.read.pages[index] ?? 0, lastPage) : lastPage;
   const content = {
     step,
@@ -57,10 +57,9 @@ export function lessonCaption(view, place, actions) {
       .commands(lastCommand + 1, playback.finished)
       .flatMap(outputFact)
       .at(-1),
-    back: index > 0 ? () => place.back(index) : null,
+    back: index > 0 || isAnswered ? () => place.back(index) : null,
   };
   if (isAsking && page > 0) content.back = turnTo(place.read.pages, page - 1);
-  const answers = paragraphsOf(step.answer);
   const isReadingAnswer = isAnswered && place.read.dismissed < index; // a repeated one shows its first paragraph
   const answerPage = isReadingAnswer ? Math.min(place.read.answerPages[index] ?? 0, answers.length - 1) : 0;
   if (answerPage > 0) {

@@ -1,6 +1,6 @@
 // Keeps the reader's place in a lesson: the step, and how much of its question and answer has been read.
 
-import { hasBegun, hasEnded, parseSteps } from "./lesson-steps.js";
+import { hasBegun, hasEnded, stepsOf } from "./lesson-steps.js";
 import { WAITING } from "./timeline.js";
 import { viewState } from "./view-state.js";
 
@@ -19,15 +19,15 @@ export class LessonPlace {
   }
 
   /** Reads the steps again, after the script has changed or moved on. */
-  follow(entries, title) {
-    const steps = parseSteps(entries, title);
+  follow(entries, outline) {
+    const steps = stepsOf(outline, entries);
     const lastRun = entries.findLastIndex(({ state }) => state !== WAITING);
     const reached = steps.findLastIndex((step) => hasBegun(step, lastRun));
     if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.read.reached);
     else if (reached < Math.min(this.read.reached, this.read.dismissed)) {
       this.returnTo({ index: Math.max(reached, 0), isOver: true }); // after Back in another tab
     }
-    Object.assign(this, { steps, entries });
+    Object.assign(this, { steps, entries, opening: outline.opening });
     Object.assign(this.read, { reached, dismissed: Math.min(this.read.dismissed, steps.length - 2) });
   }
 
@@ -105,7 +105,7 @@ export class LessonPlace {
     this.returnTo({ index, isOver: false });
     if (this.hasRun(firstOriginalCommand)) {
       this.ask(index);
-      this.actions.goBack(firstOriginalCommand);
+      this.actions.goBack(index > 0 ? firstOriginalCommand : this.opening);
     } else {
       this.read.dismissed = index - 2;
       if (this.hasRun(firstCommand)) this.actions.goBack(firstCommand);

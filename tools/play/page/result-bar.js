@@ -1,8 +1,10 @@
 // The bar with the command field is always in view, so it repeats what may be out of view: the errors of a script that
-// has been opened or edited. On a phone it also has the notices, the latest output, and an exercise's verdict.
+// has been opened or edited, and the lines that a lesson can't place. On a phone it also has the notices, the latest
+// output, and an exercise's verdict.
 
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, paragraph, phone, shorten, update } from "./elements.js";
+import { isUntouched } from "./hints.js";
 import { outputOf } from "./script.js";
 
 const MAX_ERRORS = 3;
@@ -22,10 +24,12 @@ function resultOf(entry, prefix = "") {
   return element("p", {}, `${prefix}${shorten(entry.text, 24)} → `, output);
 }
 
-/** Returns the errors up to the line on the screen, if the script has just been opened or edited. */
-function scriptErrors({ timeline, playback, status }) {
+/** Returns the errors up to the line on the screen, if the script has just been opened or edited. A lesson may fail on
+ *  purpose, so of its earlier steps only the lines that are not commands count. */
+function scriptErrors({ timeline, playback, status, step }) {
   const finished = status.rewritten ? timeline.entries.slice(0, playback.finished + 1) : [];
-  return [...finished.entries()].filter(([, entry]) => "error" in entry);
+  const isPast = (line, { f }) => f && line < step?.firstCommand;
+  return [...finished.entries()].filter(([line, entry]) => "error" in entry && !isPast(line, entry));
 }
 
 /** Returns the output of the line on the screen, and of those that were entered with it: errors first, and then the
@@ -41,16 +45,21 @@ function latestResults({ timeline, playback, status, command }) {
     .sort((a, b) => ("error" in b) - ("error" in a));
 }
 
-/** Repeats the caption's verdict, from the user's first change of an exercise on. */
-function verdict({ status, playback }) {
-  if (!status.exercise || !status.unsaved || !playback.isAtEnd) return null;
+/** Repeats the caption's verdict, once the script does more than start servers and clients. */
+function verdict(view) {
+  const { status, playback } = view;
+  if (!status.exercise || isUntouched(view) || !playback.isAtEnd) return null;
   return status.exercise.missing === null
     ? element("p", { class: "solved" }, "✓ Solved")
     : paragraph("Not solved yet.");
 }
 
 export function renderResult(view) {
-  const errors = abridged(scriptErrors(view), MAX_ERRORS, {
+  const problems = view.status.outline.problems.map(([line, error]) => [
+    line,
+    { text: view.timeline.entries[line].plain, error, changes: [] },
+  ]);
+  const errors = abridged([...scriptErrors(view), ...problems], MAX_ERRORS, {
     show: ([line, entry]) => resultOf(entry, `Line ${line + 1}: `),
     mark: paragraph,
     noun: "error",

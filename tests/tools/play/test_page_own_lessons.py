@@ -1,0 +1,143 @@
+"""Lessons that a teacher writes, and what the page says about errors and solutions."""
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.generated_lessons import generated_lesson
+from support.pages import resize
+from support.play_page import (
+    IS_IN_VIEW,
+    LECTURE,
+    PHONE,
+    choose_file,
+    edit,
+    enter,
+    expect,
+    open_lesson,
+    run_step,
+    shown,
+    texts,
+)
+from support.playing import PlayProcess
+
+pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+
+FIRST = """\
+# My lesson
+# An introduction.
+#
+# What does `put` print?
+joinServer 0
+joinClient 5 0
+put 5 k v
+# Answer: nothing.
+"""
+SECOND = """
+# And get?
+get 5 k
+
+printStore 0
+#answer: v.
+
+# Summary: that is all.
+"""
+
+
+def open_file(page: Any, play: PlayProcess, path: Path, data: bytes) -> None:
+    path.write_bytes(data)
+    page.click("#open")
+    choose_file(page, path)
+    page.locator("dialog").wait_for(state="hidden")
+    shown(page, len(play.until_done()))
+
+
+def move(page: Any, play: PlayProcess, control: str) -> list[str]:
+    """Press Back or the main button, and return the page that follows."""
+    before = texts(page, "#narration, #go-on")
+    page.click(control)
+    page.wait_for_function(
+        "([text, label]) => narration.textContent !== text || document.getElementById('go-on').textContent !== label",
+        arg=before,
+    )
+    shown(page, len(play.until_done()))
+    return texts(page, "#topic, #sentence, #go-on")
+
+
+def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
+    edit(page, "\n".join(play.lines()), FIRST.rstrip())
+    shown(page, 6)
+    assert texts(page, "#topic, #sentence") == ["My lesson · step 1 of 1", "An introduction."]
+    run_step(page)
+    assert texts(page, "#context code") == ["put"]
+    edit(page, FIRST, FIRST + SECOND)
+    expect(page, "#topic", "step 1 of 2")
+    assert move(page, play, "#go-on") == ["My lesson · step 2 of 2", "And get?", "Run"]
+    assert move(page, play, "#go-on")[1:] == ["answer: v.", "Next"]
+    assert page.is_hidden("#deviation") and page.is_hidden("#result")
+    last = move(page, play, "#go-on")
+    assert last[1:] == ["Summary: that is all.", "More"]
+    enter(page, "put 5 k mine")
+    expect(page, "#deviation", "your changes")
+    shown(page, len(play.until_done()))
+    assert texts(page, "#topic, #sentence, #go-on") == last
+    page.click("#deviation button")
+    page.locator("#deviation").wait_for(state="hidden")
+    assert play.lines() == (FIRST + SECOND).splitlines()
+    earlier = [move(page, play, "#go-back")[1] for _ in range(5)]
+    assert earlier == ["answer: v.", "And get?", "Answer: nothing.", "What does put print?", "An introduction."]
+    assert page.is_disabled("#go-back")
+
+
+def test_slip_is_named_until_it_is_corrected(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    text = FIRST + "# Play: show clock\n" + SECOND
+    open_file(page, play, tmp_path / "mine.txt", text.replace("\n", " \r\n").encode("utf-8-sig"))
+    for size in (PHONE, LECTURE):
+        resize(page, size)
+        expect(page, "#result", "Line 9: # Play: show clock → unknown direction")
+        assert page.locator("#result .error").evaluate(IS_IN_VIEW)
+    expect(page, "#topic", "My lesson")
+    edit(page, "show clock", "show clocks")
+    page.locator("#result").wait_for(state="hidden")
+
+
+@pytest.mark.parametrize("seed", [0, 5])
+def test_every_word_is_shown_or_named(seed: int, page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    lines = generated_lesson(seed)
+    open_file(page, play, tmp_path / "mine.txt", "\r\n".join(lines).encode())
+    seen = texts(page, "#narration p, #lines li")
+    while page.inner_text("#go-on") != "More":
+        move(page, play, "#go-on")
+        seen += texts(page, "#narration p, #lines li")
+    named = {f"w{index}" for index, _ in play.post("news", seen=0)["outline"]["problems"]}
+    assert {*re.findall(r"w\d+", " ".join(lines))} <= {*re.findall(r"w\d+", " ".join(seen)), *named}
+
+
+def test_error_stays_with_its_step_unless_it_is_a_typo(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "4-revival")
+    run_step(page)
+    expect(page, "#result", "not running")
+    move(page, play, "#go-on")
+    assert page.is_hidden("#result")
+    edit(page, "stabilize", "stabilise")
+    expect(page, "#result", "Line 11: stabilise")
+    assert "not running" not in page.inner_text("#result")
+
+
+def test_own_commands_are_not_the_sample_solution(page: Any, play: PlayProcess) -> None:
+    resize(page, PHONE)
+    play.post("exercise", name="4-revival", number=0)
+    page.click("#go-on:text('Solution')")
+    expect(page, "#verdict", "sample solution")
+    page.click("#lines button:has-text('joinClient')")
+    enter(page, "put 10 pet cat")
+    expect(page, "#go-on", "Solution")
+    enter(page, "killServer 0", "joinServer 0", "get 10 pet")
+    expect(page, "#verdict", "✓ Solved")
+    assert page.inner_text("#verdict") == "✓ Solved"
+    page.click("#save")
+    expect(page, "#notice", "Saved")
+    assert texts(page, "#result .solved") == ["✓ Solved"]
+    controls = page.locator(":is(header, #moves, #playback, #changes) :is(button, a, select):visible")
+    assert min(control.bounding_box()["height"] for control in controls.all()) >= 44
