@@ -141,3 +141,10 @@ def test_own_commands_are_not_the_sample_solution(page: Any, play: PlayProcess) 
     assert texts(page, "#result .solved") == ["✓ Solved"]
     controls = page.locator(":is(header, #moves, #playback, #changes) :is(button, a, select):visible")
     assert min(control.bounding_box()["height"] for control in controls.all()) >= 44
+
+
+def test_page_can_be_drawn_before_it_has_a_script(page: Any) -> None:
+    page.add_init_script("window.fetch = () => new Promise(() => {})")
+    page.reload()
+    resize(page, PHONE)
+    page.locator("html[data-shown]").wait_for(state="attached")

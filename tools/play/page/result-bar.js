@@ -55,7 +55,7 @@ function verdict(view) {
 }
 
 export function renderResult(view) {
-  const problems = view.status.outline.problems.map(([line, error]) => [
+  const problems = (view.status.outline?.problems ?? []).map(([line, error]) => [
     line,
     { text: view.timeline.entries[line].plain, error, changes: [] },
   ]);
