@@ -11,7 +11,7 @@ from base.system.display import shown
 from base.system.nesting import load_json
 from base.system.text import clean, is_blank_or_comment, lines_of, read_file, stripped
 from control.language import grammar
-from control.language.examples import DIRECTION
+from control.language.directions import parse_direction
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400
@@ -150,7 +150,7 @@ def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, Scr
     for number, text in enumerate(map(stripped, raw), 1):
         while following and not following[0].where:  # a problem that belongs to no line
             merged.append(following.popleft())
-        if text.startswith(DIRECTION.encode()):
+        if parse_direction(text):
             continue
         words = stripped(text.lstrip(b"#"))
         if number in ran:
