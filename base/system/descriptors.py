@@ -1,7 +1,8 @@
-"""The file descriptors of this process: their limit, and which are open."""
+"""The file descriptors of this process: their limit, which are open, and waiting for one."""
 
 import os
 import resource
+import select
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
@@ -33,3 +34,14 @@ def open_files() -> set[tuple[int, int]]:
         with suppress(OSError):
             files.add((descriptor, os.fstat(descriptor).st_ino))
     return files
+
+
+def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
+    """Wait for `select.POLLIN` or `select.POLLOUT` on a descriptor. Return False after *timeout* seconds."""
+    poller = select.poll()  # select.select accepts no descriptor above 1,023
+    poller.register(fd, event)
+    events = dict(poller.poll(None if timeout is None else timeout * 1000)).get(fd, 0)
+    if events & select.POLLNVAL and os.isatty(fd):  # macOS can't poll /dev/tty
+        readers, writers = ([fd], []) if event == select.POLLIN else ([], [fd])
+        return any(select.select(readers, writers, [], timeout))
+    return bool(events)

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from base.system.descriptors import wait_for
 from base.system.text import LineSplitter, NotTextError
 from control.language import grammar
 
@@ -135,14 +136,3 @@ def may_be_cut(fd: int, data: bytes) -> bool:
         return bool(termios.tcgetattr(fd)[tty.LFLAG] & termios.ICANON)
     except termios.error:  # not a terminal
         return False
-
-
-def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
-    """Wait for `select.POLLIN` or `select.POLLOUT` on a descriptor. Return False after *timeout* seconds."""
-    poller = select.poll()  # select.select accepts no descriptor above 1,023
-    poller.register(fd, event)
-    events = dict(poller.poll(None if timeout is None else timeout * 1000)).get(fd, 0)
-    if events & select.POLLNVAL and os.isatty(fd):  # macOS can't poll /dev/tty
-        readers, writers = ([fd], []) if event == select.POLLIN else ([], [fd])
-        return any(select.select(readers, writers, [], timeout))
-    return bool(events)

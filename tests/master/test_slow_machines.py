@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 from support.command_pairs import COMMAND_FILES
 
+from base.system.descriptors import wait_for
 from base.system.process_table import descendants
-from control.language.line_reader import wait_for
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, command, titles, wait_until
 from scripts.dev.starvation import busy_loops, last_core

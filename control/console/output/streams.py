@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Protocol
 
-from control.language.line_reader import wait_for
+from base.system.descriptors import wait_for
 
 
 class OutputClosedError(Exception):

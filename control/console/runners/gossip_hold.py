@@ -26,7 +26,8 @@ import stat
 import time
 from collections.abc import Callable
 
-from control.language.line_reader import READ_BYTES, LineReader, wait_for
+from base.system.descriptors import wait_for
+from control.language.line_reader import READ_BYTES, LineReader
 
 BLOCK_BYTES = 4096
 """The smallest read that suggests a streaming writer. Buffered output is written in blocks of at least this size."""
