@@ -25,6 +25,7 @@ import socket
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import Literal, NoReturn
 
@@ -36,7 +37,7 @@ from base.rpc.fair_deadline import FairDeadline
 from base.rpc.stubs import Call, stub
 from base.system import process_table
 from base.system.deadline import Deadline
-from base.system.descriptors import raise_descriptor_limit
+from base.system.descriptors import raise_descriptor_limit, wait_for
 
 GC_THRESHOLDS = (100_000, 20, 100)
 """A store consists of many small, long-lived tuples. The default thresholds would double the run time."""
@@ -147,12 +148,10 @@ def _main(
     prepare_to_fork()
     service = ForkService(roles, run_directory)
     fd, on_readable = transport.serve_polled(sock, service)
-    poller = select.poll()
-    poller.register(fd, select.POLLIN)
     try:
         with suppress(EOFError):
             while True:
-                poller.poll()
+                wait_for(fd, select.POLLIN)
                 on_readable()
         service.shut_down(remove_folders)
     except Exception as error:  # report it before the kill
@@ -275,12 +274,11 @@ class ForkServer:
         os.close(self._master_alive)
         if not self._was_used:
             os.kill(self.pid, signal.SIGKILL)  # it has no children, and may still be importing
-        poller = select.poll()
-        poller.register(self._children_sentinel, select.POLLIN)
+        all_exited = partial(wait_for, self._children_sentinel, select.POLLIN)
         after_kill = Deadline(timeout)
-        if not Deadline(timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
+        if not Deadline(timeout).wait(all_exited):
             with suppress(ProcessLookupError, PermissionError):  # macOS gives the latter if all are already exiting
                 os.killpg(self.pid, signal.SIGKILL)
-            after_kill.wait(lambda seconds: poller.poll(seconds * 1000))
+            after_kill.wait(all_exited)
         after_kill.poll(lambda: os.waitpid(self.pid, os.WNOHANG)[0], process_table.EXIT_POLL_SECONDS)
         os.close(self._children_sentinel)

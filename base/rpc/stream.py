@@ -17,6 +17,7 @@ from rpyc.core.stream import Stream
 
 from base.rpc.interrupts import DEFERRED_POLL_SECONDS, check_interrupt, interrupt_fd
 from base.system.deadline import TimeBudget
+from base.system.descriptors import wait_for
 
 MAX_MESSAGE = 80 << 20
 """The maximum size of a message in bytes: the largest value plus a margin."""
@@ -101,11 +102,7 @@ class SocketStream(Stream):  # type: ignore[misc]
     @property
     def has_room(self) -> bool:
         """Whether a short write would succeed or fail at once."""
-        if self._sock is None:
-            return True
-        poller = select.poll()
-        poller.register(self._sock, select.POLLOUT)
-        return bool(poller.poll(0))
+        return self._sock is None or wait_for(self._sock.fileno(), select.POLLOUT, 0)
 
     def poll(self, timeout: float | None) -> bool:
         """Wait until a message is complete. Return False once nothing has arrived for *timeout* seconds.
@@ -140,14 +137,12 @@ class SocketStream(Stream):  # type: ignore[misc]
 
     def _await_bytes_while_deferred(self, timeout: float | None) -> bool:
         """Keep waiting while an interrupt is deferred, or if it has been cleared. Raises CallInterruptedError."""
-        poller = select.poll()
-        poller.register(self._open(), select.POLLIN)
         end = math.inf if timeout is None else time.monotonic() + timeout
         while True:
             check_interrupt()
             if (remaining := end - time.monotonic()) <= 0:
                 return False
-            if poller.poll(min(remaining, DEFERRED_POLL_SECONDS) * 1000):
+            if wait_for(self.fileno(), select.POLLIN, min(remaining, DEFERRED_POLL_SECONDS)):
                 return True
 
     def _receive(self, count: int) -> None:
@@ -189,11 +184,10 @@ class SocketStream(Stream):  # type: ignore[misc]
 
     def _await_room(self) -> None:
         """Wait until the peer has read something. An interrupt is ignored, or the rest of the message would be lost."""
-        poller = select.poll()
         if self.new_deadline is None:
-            poller.register(self._open(), select.POLLOUT)
-            poller.poll()
+            wait_for(self.fileno(), select.POLLOUT)
             return
+        poller = select.poll()
         poller.register(self._open(), select.POLLOUT | select.POLLIN)
         events = self.new_deadline().wait(lambda seconds: poller.poll(seconds * 1000))
         if not events:

@@ -31,6 +31,7 @@ from base.formats.limits import HOST_TIMEOUT_SECONDS
 from base.rpc.errors import ResourceLimitError, UnreachableError, UnresponsiveError, describe_error
 from base.rpc.listener import Listener
 from base.system.deadline import Deadline
+from base.system.descriptors import wait_for
 
 HANDSHAKE_SECONDS = 10.0
 """How long a client may take to authenticate."""
@@ -342,9 +343,7 @@ def _shake_hands(sock: ssl.SSLSocket, deadline: Deadline) -> None:
 
 
 def _wait_for(sock: socket.socket, event: int, deadline: Deadline) -> None:
-    poller = select.poll()
-    poller.register(sock, event)
-    if not deadline.wait(lambda seconds: poller.poll(seconds * 1000)):
+    if not deadline.wait(lambda seconds: wait_for(sock.fileno(), event, seconds)):
         raise TimeoutError("timed out")
 
 

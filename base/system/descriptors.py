@@ -37,7 +37,7 @@ def open_files() -> set[tuple[int, int]]:
 
 
 def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
-    """Wait for `select.POLLIN` or `select.POLLOUT` on a descriptor. Return False after *timeout* seconds."""
+    """Wait for an event such as `select.POLLIN` on a descriptor. Return False after *timeout* seconds."""
     poller = select.poll()  # select.select accepts no descriptor above 1,023
     poller.register(fd, event)
     events = dict(poller.poll(None if timeout is None else timeout * 1000)).get(fd, 0)

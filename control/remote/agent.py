@@ -33,7 +33,7 @@ from base.rpc import addresses, tls, transport
 from base.rpc.tls import Credentials
 from base.system import process_table
 from base.system.deadline import Deadline
-from base.system.descriptors import raise_descriptor_limit
+from base.system.descriptors import raise_descriptor_limit, wait_for
 from base.system.files import IN_USE_REMEDY, Lock, make_folder
 from control.remote import fingerprint
 
@@ -328,9 +328,7 @@ class _Agent:
         """Give the run's processes *timeout* seconds to exit, and kill the rest."""
         os.close(self._children_writer)
         os.close(self._agent_writer)
-        poller = select.poll()
-        poller.register(self._children_sentinel, select.POLLIN)
-        while not poller.poll(timeout * 1000):
+        while not wait_for(self._children_sentinel, select.POLLIN, timeout):
             _kill_others()
             timeout = 0.05
         try:

@@ -6,7 +6,6 @@ connection, and aborts all other connections to the host when it closes.
 
 import errno
 import os
-import select
 import signal
 import socket
 import threading
@@ -23,6 +22,7 @@ from base.processes.spawner import RoleName, exit_signal, start
 from base.rpc import addresses, tls, transport
 from base.rpc.stubs import Call, stub
 from base.system.deadline import Deadline
+from base.system.descriptors import wait_for
 from control.remote.backend import Backend, HostInfo
 from control.remote.bootstrap import EXIT_SECONDS
 
@@ -95,9 +95,7 @@ class RemoteHost:
     def _watch(self, watched: socket.socket) -> None:
         """Wait until the agent's connection closes, and then abort all other connections to this host."""
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-        poller = select.poll()
-        poller.register(watched, transport.HANGUP)
-        poller.poll()
+        wait_for(watched.fileno(), transport.HANGUP)
         with watched:
             if watched.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) in UNREACHABLE:
                 self.timed_out = True
