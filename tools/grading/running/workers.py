@@ -14,7 +14,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -24,6 +23,7 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from base.environment import ROOT, removed_variables
+from base.system.deadline import Deadline
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
 from tools.grading.running import folders
@@ -308,9 +308,7 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
             while os.getppid() == parent:
                 watch.reset()
                 connection.sendall(_RESULT + pickle.dumps(workspace.run(pickle.load(stream))))
-        until = time.monotonic() + _PARENT_EXIT_SECONDS
-        while os.getppid() == parent and time.monotonic() < until:
-            time.sleep(0.01)
+        Deadline(_PARENT_EXIT_SECONDS).poll(lambda: os.getppid() != parent, 0.01)
     except BaseException:
         traceback.print_exc()
         shut_down(status=1)
