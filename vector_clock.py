@@ -451,8 +451,6 @@ class Ranges:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Ranges) and self.bounds == other.bounds
 
-    __hash__ = None  # type: ignore[assignment]
-
 
 WireContext = tuple[list[WireDot], list[tuple[int, int, list[int]]]]
 """A context in a message or on disk: the version vector, and the cloud as (server, incarnation, `Ranges.bounds`)."""
@@ -582,8 +580,6 @@ class Context:
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Context) and self.vector == other.vector and self.cloud == other.cloud
-
-    __hash__ = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
         return f"Context({self.to_wire()})"
