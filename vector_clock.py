@@ -515,19 +515,14 @@ class Context:
         self.add_range(replica, counter, counter + 1)
 
     def add_dots_of(self, writes: Iterable[Versioned]) -> None:
-        """Add the dots of these writes."""
+        """Add the dots of these writes, a range at a time."""
         by_replica: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
         for write in writes:
             by_replica[write.server, write.incarnation].add(write.counter)
         for replica, counters in by_replica.items():
-            self.add_all(Replica(*replica), counters)
-
-    def add_all(self, replica: Replica, counters: Iterable[int]) -> None:
-        """Add the dots of one replica that have these counters, a range at a time."""
-        present = set(counters)
-        bounds = present ^ {counter + 1 for counter in present}  # only the start and the stop of a range occur once
-        for start, stop in Ranges(sorted(bounds)):
-            self.add_range(replica, start, stop)
+            bounds = counters ^ {counter + 1 for counter in counters}  # only a range's start and stop occur once
+            for start, stop in Ranges(sorted(bounds)):
+                self.add_range(Replica(*replica), start, stop)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""

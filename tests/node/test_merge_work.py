@@ -106,7 +106,7 @@ def test_answer_does_not_scan_the_store(held: str, monkeypatch: pytest.MonkeyPat
         add_siblings(sender, 2, [b"%d" % number for number in range(count)])
         if held != "nothing":
             for server in (10, 11):
-                context.add_all(Replica(server, 1), range(2, count))
+                context.add_range(Replica(server, 1), 2, count)
         with lock:
             sender.answer(PullRequest(context.to_wire(), None))
         lines.append(lock.lines)
