@@ -19,6 +19,8 @@ from collections.abc import Iterable
 from random import Random
 from typing import NamedTuple
 
+from base.system.display import printable
+
 RETRANSMISSION_SECONDS = 0.1
 """The time after which a lost message is sent again."""
 
@@ -85,7 +87,7 @@ def time_of(text: str) -> float:
     found = re.fullmatch(_TIME, text)
     seconds = float(found[1]) * _UNITS[found[2]] if found else 0.0
     if not found or seconds > MAX_DELAY_SECONDS:
-        raise ValueError(f"not a time from 0s to {MAX_DELAY_SECONDS:g}s: {_truncate(text)} (examples: 200ms, 1.5s)")
+        raise ValueError(f"not a time from 0s to {MAX_DELAY_SECONDS:g}s: {printable(text, 40)} (examples: 200ms, 1.5s)")
     return seconds
 
 
@@ -93,12 +95,8 @@ def loss_of(text: str) -> float:
     """Parse a percentage such as `2%` into a probability. Raises ValueError."""
     found = re.fullmatch(_LOSS, text)
     if not found or float(found[1]) > MAX_LOSS_PERCENT:
-        raise ValueError(f"not a loss from 0% to {MAX_LOSS_PERCENT:g}%: {_truncate(text)} (an example: 2%)")
+        raise ValueError(f"not a loss from 0% to {MAX_LOSS_PERCENT:g}%: {printable(text, 40)} (an example: 2%)")
     return float(found[1]) / 100
-
-
-def _truncate(text: str) -> str:
-    return text if len(text) <= 40 else text[:37] + "..."
 
 
 def _format_number(number: float) -> str:
