@@ -8,7 +8,7 @@ from itertools import product
 from pathlib import Path
 
 from base.system.display import shown
-from base.system.text import NotTextError, clean
+from base.system.text import NotTextError, clean, read_file
 
 MAX_HOSTS = 10_000
 MAX_FILE_BYTES = 1 << 20
@@ -17,11 +17,7 @@ MAX_FILE_BYTES = 1 << 20
 def _parse_file[T](path: str | Path, parse: Callable[[str], T]) -> T:
     """Read and parse a text file or pipe. Raises ValueError with the path in the message."""
     try:
-        with open(path, "rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-        if len(data) > MAX_FILE_BYTES:
-            raise ValueError(f"larger than {MAX_FILE_BYTES >> 20} MiB")
-        return parse(clean(data).decode("utf-8", "replace"))
+        return parse(clean(read_file(path, MAX_FILE_BYTES)).decode("utf-8", "replace"))
     except OSError as error:
         raise ValueError(f"{path}: {error.strerror}") from error
     except (ValueError, NotTextError) as error:

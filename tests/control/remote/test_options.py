@@ -61,7 +61,7 @@ def test_plain_tcp_needs_consent() -> None:
         ("alpha[1", "--hosts: not a host, or a range of hosts: 'alpha[1'"),
         ("./missing.txt", "./missing.txt: No such file or directory"),
         ("alpha..x", "--hosts: not a host: 'alpha..x'"),
-        ("/dev/zero", "/dev/zero: larger than 1 MiB"),
+        ("/dev/zero", "/dev/zero: the file is larger than the limit of 1 MiB"),
         ("hosts.txt", "hosts.txt: not a range of hosts: [x]"),
     ],
 )
