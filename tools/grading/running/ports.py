@@ -33,7 +33,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import listed
-from base.system.process_table import HAS_PROC
+from base.system.process_table import HAS_PROC, read
 from tools.grading.running.process_tree import open_files
 from tools.grading.running.program import RunResult
 
@@ -270,10 +270,9 @@ def _new_socket(address: _Address) -> socket.socket:
 
 def _sockets() -> Iterator[_Socket]:
     for table in ("tcp", "tcp6"):
-        with suppress(OSError):
-            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
-                _, local, remote, state, *_, inode = line.split()[:10]
-                yield _Socket(*_endpoint(local), *_endpoint(remote), state == "0A", int(inode))
+        for line in read(f"net/{table}").splitlines()[1:]:
+            _, local, remote, state, *_, inode = line.split()[:10]
+            yield _Socket(*_endpoint(local), *_endpoint(remote), state == "0A", int(inode))
 
 
 def _endpoint(text: str) -> tuple[_Address, int]:
@@ -294,7 +293,4 @@ def _ephemeral_ports() -> range:
 
 
 def _setting(name: str) -> list[str]:
-    try:
-        return Path("/proc/sys/net/ipv4", name).read_text().split()
-    except OSError:
-        return []
+    return read(f"sys/net/ipv4/{name}").split()
