@@ -15,15 +15,16 @@ from base.system.deadline import Deadline
 EXIT_POLL_SECONDS = 0.002
 
 
-def _has_proc() -> bool:
+def read(path: str) -> str:
+    """Return the content of a file in /proc, or "" if its process has exited."""
     try:
-        with open("/proc/self/stat", "rb"):
-            return True
+        with open(f"/proc/{path}", "rb", buffering=0) as file:
+            return file.readall().decode(errors="replace")
     except OSError:
-        return False
+        return ""
 
 
-HAS_PROC = _has_proc()
+HAS_PROC = bool(read("self/stat"))
 """Whether /proc describes processes, as on Linux."""
 
 LISTS_CHILDREN = os.path.exists(f"/proc/self/task/{os.getpid()}/children")
@@ -200,15 +201,6 @@ def threads(pid: int) -> list[str]:
         return [f"{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task")]
     except OSError:
         return []  # it has exited
-
-
-def read(path: str) -> str:
-    """Return the content of a file in /proc, or "" if its process has exited."""
-    try:
-        with open(f"/proc/{path}", "rb", buffering=0) as file:
-            return file.readall().decode(errors="replace")
-    except OSError:
-        return ""
 
 
 def _named_fields(path: str) -> dict[str, str]:
