@@ -113,8 +113,7 @@ def _members(archive: Path) -> Iterator[_Member]:
     """Read an archive according to its content, since students rename them."""
     if tarfile.is_tarfile(archive):
         return _tar_members(archive)
-    with archive.open("rb") as file:
-        starts_like_zip = file.read(2) == b"PK"
+    starts_like_zip = folders.head(archive, 2) == b"PK"
     if (starts_like_zip or is_zip(archive)) and zipfile.is_zipfile(archive):  # A damaged tar may end in a zip file.
         return _zip_members(archive)
     raise ArchiveError("it is not a valid zip or tar archive, or its compression is not supported")

@@ -23,7 +23,7 @@ from base.system.display import listed
 from base.system.files import exists
 from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.running.folders import student_entries, visible_entries, walk
+from tools.grading.running.folders import head, student_entries, visible_entries, walk
 from tools.grading.running.software import shebang
 
 PROGRAMS = ("master", "master.py")
@@ -51,6 +51,7 @@ _UNPACKED = "__unpacked_"
 _BOILERPLATE = re.compile(r"(?is).*/(__MACOSX/.*|\._[^/]*|\.DS_Store|desktop\.ini|thumbs\.db|\.git(ignore|attributes))")
 """The paths of files that hold none of a student's work. Any other hidden file or folder may."""
 
+_ELF = b"\x7fELF"
 _MAX_DEPTH = 10
 _MAX_NAMED = 4
 
@@ -232,9 +233,4 @@ def _programs(folder: Path) -> list[Path]:
     entries = student_entries(folder)
     second_names = {folder / path.readlink() for path in entries if path.is_symlink()}
     files = [path for path in entries if path.is_file() and path not in second_names]
-    return [path for path in files if path.suffix == ".py" or shebang(path) is not None or _is_elf(path)]
-
-
-def _is_elf(path: Path) -> bool:
-    with path.open("rb") as file:
-        return file.read(4) == b"\x7fELF"
+    return [path for path in files if path.suffix == ".py" or shebang(path) is not None or head(path, 4) == _ELF]

@@ -50,7 +50,4 @@ def _scripts(folder: Path) -> Iterator[tuple[Path, os.stat_result]]:
 
 
 def _is_apple_double(path: Path) -> bool:
-    if not path.name.startswith("._"):
-        return False
-    with path.open("rb") as file:
-        return file.read(len(_APPLE_DOUBLE)) == _APPLE_DOUBLE
+    return path.name.startswith("._") and folders.head(path, len(_APPLE_DOUBLE)) == _APPLE_DOUBLE

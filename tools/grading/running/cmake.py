@@ -77,8 +77,7 @@ def _with_optional_escapes(path: Path) -> bytes:
 
 def _is_generated_text(file: Path, build_folder: Path) -> bool:
     """Tell CMake's files from sources, which may be in the same folder, and from compiled ones."""
-    with file.open("rb") as opened:
-        head = opened.read(_HEAD_BYTES)
+    head = folders.head(file, _HEAD_BYTES)
     return head.startswith(_BANNER) or ("CMakeFiles" in file.relative_to(build_folder).parts and b"\0" not in head)
 
 

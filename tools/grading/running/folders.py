@@ -76,6 +76,12 @@ def create(folder: Path) -> None:
             missing.append(missing[-1].parent)
 
 
+def head(file: Path, size: int) -> bytes:
+    """Return the first *size* bytes of a file. Raises OSError."""
+    with file.open("rb") as opened:
+        return opened.read(size)
+
+
 def is_only_environment(folder: Path) -> bool:
     """Check whether a folder is a virtual environment without a program in it, as `python -m venv .` would have."""
     return os.path.exists(folder / "pyvenv.cfg") and not any(folder.glob("*.py"))
