@@ -13,7 +13,7 @@ master sends it another command.
 
 import select
 import time
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from functools import partial
 from typing import NamedTuple
 
@@ -157,9 +157,8 @@ class CallScheduler:
         del self._in_flight[neighbour]
         return exchange, failure
 
-    def drop(self, is_obsolete: Callable[[Exchange], bool]) -> Collection[Exchange]:
-        """Abort the obsolete exchanges and return them."""
-        dropped = [exchange for _, exchange, _ in self._in_flight.values() if is_obsolete(exchange)]
-        for exchange in dropped:
-            self._in_flight.pop(exchange.neighbour).steps.close()
-        return dropped
+    def drop(self, is_obsolete: Callable[[Exchange], bool]) -> None:
+        """Abort the obsolete exchanges."""
+        for _, exchange, _ in [*self._in_flight.values()]:
+            if is_obsolete(exchange):
+                self._in_flight.pop(exchange.neighbour).steps.close()

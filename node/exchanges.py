@@ -21,6 +21,7 @@ import math
 import threading
 import time
 from collections.abc import Callable, Container, Generator, Iterable
+from functools import partial
 
 import msgpack
 
@@ -63,11 +64,7 @@ class ConnectionPool:
         try:
             if link.channels is None:
                 return self._remote(neighbour, link).call(call)
-
-            def connect() -> transport.Remote:
-                return self._remote(neighbour, link)
-
-            callee = f"server {neighbour}"
+            connect, callee = partial(self._remote, neighbour, link), f"server {neighbour}"
             steps = delayed_calls.call(connect, link.channels, self._send, callee, call, retransmit=retransmit)
             return (yield from steps)
         except transport.CallError:
