@@ -29,10 +29,8 @@ def write_all(fd: int, data: bytes, offset: int) -> None:
 
 def remove(path: Path) -> None:
     """Delete a file if possible. Recovery ignores the leftovers of a failed deletion."""
-    try:
-        path.unlink(missing_ok=True)
-    except OSError:
-        pass
+    with suppress(OSError):
+        path.unlink()
 
 
 def open_file(path: Path, flags: int) -> int:
