@@ -34,7 +34,7 @@ from pathlib import Path
 from random import randrange
 from urllib.parse import quote, unquote
 
-from base.formats.store_folder import largest_timestamp
+from base.formats.store_folder import as_storage_error, largest_timestamp
 from base.formats.wal import MAGIC, StorageError
 from base.system.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
 
@@ -65,7 +65,7 @@ class DataDirectory:
         """Create the directory if necessary, and lock it. Raises StorageError."""
         self.path = path
         self._random_below = random_below
-        try:
+        with as_storage_error(path):
             make_folder(path, sync=True)
             self._identity = path.stat()
             self._lock = Lock(path / "lock")  # no FolderLock: the master forks, and users may run `flock DIR ./master`
@@ -74,8 +74,6 @@ class DataDirectory:
             if self._is_lock_foreign():
                 self.close()
                 raise StorageError(f"{path / 'lock'}: not a Daadkvs lock file; move it, or use another directory")
-        except OSError as error:
-            raise StorageError(f"{error.filename or path}: {error.strerror}") from error
 
     def _is_lock_foreign(self) -> bool:
         """Check whether DIR/lock is a user's file. Beside a clock or a store it is ours, even if it is corrupt."""
