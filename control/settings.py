@@ -204,8 +204,8 @@ def absolute(path: Path) -> Path:
 
 def check_trace_folder(folder: Path) -> None:
     """Raise OutputError if a file in *folder* is named like one of our traces, but isn't one."""
-    for path in sorted(folder.glob("*.trace")):
-        if tracing.PROCESS.fullmatch(path.stem) and not _is_trace(path):
+    for path in tracing.files_in(folder):
+        if not _is_trace(path):
             raise OutputError(f"{path}: the trace would overwrite this file, which is not a Daadkvs trace")
 
 

@@ -357,9 +357,8 @@ def align_clocks(folder: Path, offsets: Mapping[str, int]) -> None:
 
 def _enforce_causality(traces: Mapping[str, list[TraceEvent]]) -> dict[str, list[TraceEvent]]:
     """Delay events as needed, so that each follows its cause and the previous event of its process."""
-    numbers = {process: [event.number for event in events] for process, events in traces.items()}
     times: dict[tuple[str, int], int] = {}  # stamp -> final time, for events already placed
-    recorded = {(process, number) for process, listed in numbers.items() for number in listed}
+    recorded = {(process, event.number) for process, events in traces.items() for event in events}
     ordered: dict[str, list[TraceEvent]] = {process: [] for process in traces}
     waiting: dict[tuple[str, int], list[str]] = defaultdict(list)
     ready = deque(traces)
@@ -374,7 +373,7 @@ def _enforce_causality(traces: Mapping[str, list[TraceEvent]]) -> dict[str, list
                 break
             earliest = max(times.get(cause, -1), done[-1].time if done else -1) + 1
             done.append(event._replace(time=max(event.time, earliest)))
-            this = process, numbers[process][len(done) - 1]
+            this = process, event.number
             times[this] = done[-1].time
             ready.extend(waiting.pop(this, ()))
     return ordered
