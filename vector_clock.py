@@ -451,8 +451,6 @@ class Ranges:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Ranges) and self.bounds == other.bounds
 
-    __hash__ = None  # type: ignore[assignment]
-
 
 WireContext = tuple[list[WireDot], list[tuple[int, int, list[int]]]]
 """A context in a message or on disk: the version vector, and the cloud as (server, incarnation, `Ranges.bounds`)."""
@@ -517,19 +515,14 @@ class Context:
         self.add_range(replica, counter, counter + 1)
 
     def add_dots_of(self, writes: Iterable[Versioned]) -> None:
-        """Add the dots of these writes."""
+        """Add the dots of these writes, a range at a time."""
         by_replica: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
         for write in writes:
             by_replica[write.server, write.incarnation].add(write.counter)
         for replica, counters in by_replica.items():
-            self.add_all(Replica(*replica), counters)
-
-    def add_all(self, replica: Replica, counters: Iterable[int]) -> None:
-        """Add the dots of one replica that have these counters, a range at a time."""
-        present = set(counters)
-        bounds = present ^ {counter + 1 for counter in present}  # only the start and the stop of a range occur once
-        for start, stop in Ranges(sorted(bounds)):
-            self.add_range(replica, start, stop)
+            bounds = counters ^ {counter + 1 for counter in counters}  # only a range's start and stop occur once
+            for start, stop in Ranges(sorted(bounds)):
+                self.add_range(Replica(*replica), start, stop)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""
@@ -582,8 +575,6 @@ class Context:
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Context) and self.vector == other.vector and self.cloud == other.cloud
-
-    __hash__ = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
         return f"Context({self.to_wire()})"
