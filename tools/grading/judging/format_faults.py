@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 
-from base.system.display import capital, printable
+from base.system.display import printable
 from tools.grading.judging.case import Case, Line
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
@@ -31,7 +31,7 @@ def describe_noise(case: Case, output: ParsedOutput, noise: Sequence[bytes]) -> 
     """Describe the first of some lines that aren't answers, or rather the first that may be one in another format."""
     text = next((line for line in noise[:_MAX_EXAMINED_LINES] if resemble_answers(case, [line])), noise[0])
     index = output.raw.index(text)
-    message = f"{capital(output.name_line(index))} is not an answer of the form key:value."
+    message = f"It printed a line that is not an answer: {output.name_line(index)}."
     entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", text)
     if entry and entry[1].lower() not in map(bytes.lower, case.keys):
         message += f" The script has no key {printable(entry[1])}; {UNKNOWN_DATA_HINT}"

@@ -73,7 +73,7 @@ def test_printing_every_answer_scores_zero() -> None:
 def test_log_lines_fail_but_cost_no_points() -> None:
     result = marked(b"Server 0 started\n" + CORRECT)
     assert (result.correct, result.gained, result.differences) == (False, 6, ())
-    assert result.notes[0] == "Output line 1 ('Server 0 started') is not an answer of the form key:value."
+    assert result.notes[0] == "It printed a line that is not an answer: output line 1 ('Server 0 started')."
 
 
 def test_empty_output_scores_zero() -> None:

@@ -217,7 +217,7 @@ def test_other_notes_and_findings_are_kept() -> None:
     assert [(one.kind, one.lines) for one in result.violations] == [(Kind.FORMAT, (7,)), (Kind.CRASH, (9,))]
     result, _ = explained(GETS, FaultyProgram(DUE, {7: ["hello"]}))
     assert len(result.notes) == len({*result.notes}) == 5 and result.notes[-1] in result.advice
-    assert result.violations[0].message.endswith("is not an answer of the form key:value.")
+    assert result.violations[0].message.endswith("('hello').")
 
 
 def test_unexpected_output_is_not_checked_against_the_guarantees() -> None:

@@ -47,7 +47,8 @@ def test_request_is_shown_only_if_the_client_has_one_server() -> None:
         + b"joinClient 6 0\ncreateConnection 6 1\nput 5 a c\nget 6 a\nget 6 a\nget 5 a\nput 6 z z\nprintStore 1\nget 6 w"
     )
     page = page_of(case(script, check="guarantees"), b"a:c\na:b\na:c\n", "time")
-    assert answers_in(page) == ["get a → c", "get w", "printStore 1", "✗ b", "✗ c"] and "can't all be right." in page
+    assert answers_in(page) == ["get a → c", "get w", "printStore 1", "✗ b", "✗ c"]
+    assert "can't all be right." in page
     assert len(re.findall(f'<line [^>]*stroke="{BLUE}"', page)) == 2 * (7 + 3)  # with the master's, and all replies
     assert len(re.findall(r">[^<]*\bz\b[^<]*</text>", page)) == 2  # at the master and the client
     assert "a:c or a:ERR_DEP would have been right in line 10." in page

@@ -71,7 +71,7 @@ def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\necho starting up; echo a:ERR_DEP; echo a:new\n"})
     assert "pattern = " in grade(tests, "--submissions", ann, "--feedback", tmp_path / "pages").stdout
     text = text_of(tmp_path / "pages" / "ann.html")
-    assert "('starting up') is not an answer" in text and "pattern" not in text
+    assert "not an answer: output line 1 ('starting up')" in text and "pattern" not in text
 
 
 def test_setup_is_discussed_only_with_the_teacher(tmp_path: Path) -> None:
