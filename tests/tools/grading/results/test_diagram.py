@@ -28,6 +28,20 @@ def answers_in(page: str) -> list[str]:
 
 
 def test_wrong_answers_are_contrasted_with_the_right_ones() -> None:
+    script = (
+        START + b"nonsense\nstabilize\nget 5 a\nget 5 z\nget 5 y\nget 5 x\nprintStore 0\nget 5 w\nprintStore 1\nget 5 v"
+    )
+    page = page_of(case(script, errors=True), b"a:ERR_DEP\nz:b\nx:ERR_KEY\nw:ERR_KEY\na:b\nv:ERR_KEY\n")
+    assert answers_in(page) == [
+        *("get v → ERR_KEY", "get w → ERR_KEY", "get x → ERR_KEY", "✗ ERR_DEP, not b", "✗ b, not ERR_KEY"),
+        *("✗ no answer, not ERR_KEY", "✗ printStore 0", "✗ printStore 1: a:b"),
+    ]
+    marks = Counter(re.findall(r'<path d="M[\d.]+ [\d.]+([^"]*)" fill="([^"]*)" stroke="([^"]*)"', page))
+    assert [marks[MARKS[style]] for style in ("ERR_DEP", "get", "put")] == [1, 2, 2]
+    assert "marks the wrong ones" in page and ">get 5 a</text>" in page
+
+
+def test_request_is_shown_only_if_the_client_has_one_server() -> None:
     script = START + b"joinClient 6 0\ncreateConnection 6 1\nput 5 a c\n"
     script += b"get 6 a\nget 6 a\nget 5 a\nput 6 z z\nprintStore 1\nget 6 w"
     page = page_of(case(script, check="guarantees"), b"a:c\na:b\na:c\n", "time")
