@@ -33,6 +33,7 @@ from tools.grading.judging.matching import (
     spans_with_whole_stores,
 )
 from tools.grading.judging.output import ParsedOutput, with_keys
+from tools.grading.judging.output_faults import is_valid
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
 from tools.grading.judging.verdict import check_run, describe_lost_output
 from tools.grading.judging.witness import describe_conflict
@@ -148,8 +149,10 @@ def mark(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = No
     notes = [*result.notes]
     if result.sole_fault:
         notes.insert(0, "All answers are correct. The test earns no points only because of the following.")
-    patterns = candidate_patterns([(case, run.stdout)])
-    if pattern := next((pattern for pattern in patterns if check(case.with_pattern(pattern), run).correct), ""):
+    others: Iterable[Case] = map(case.with_pattern, candidate_patterns([(case, run.stdout)]))
+    if check is check_guarantees:  # It would explain each failure at length.
+        others = (other for other in others if is_valid(other, ParsedOutput(other, run.stdout).answers))
+    if pattern := next((other.settings.pattern for other in others if check(other, run).correct), ""):
         notes.append("Only the output format is wrong.")
         advice.append(f"This setting would accept it: {as_setting(pattern)}")
     failed_at_start = not run.stdout and run.ending == "ended" and run.status
