@@ -5,11 +5,12 @@ the work, and passes to the work's students once a class list names them. A mark
 stays with the work only if nobody else has a claim to it, as when a name was corrected or the list was left out.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from tools.grading.intake.roster import Student
 from tools.grading.results.record import ClassRecord, HandMark, RowKey
+from tools.grading.results.record_version_1 import ends_with_team
 
 _BY_ID = "student with the id "
 
@@ -34,32 +35,37 @@ def assign_hand_marks(
 
     *by_student* has the index for each of the `student_keys`, and *by_work* the indexes for each submission's id.
     """
-    known = {row.subject.student for table in record.tables for row in table if row.subject}
-    claimants: defaultdict[str, set[str]] = defaultdict(set)
-    for mark in record.hand_marks:
-        claimants[mark.subject.work].update(filter(None, [mark.subject.student]))
-
-    def rows_of(key: RowKey) -> Sequence[int]:
-        same_work = by_work.get(key.work, [])
-        if not key.student:
-            return same_work
-        if (at := by_student.get(key.student)) is not None:
-            stays_with_team = key.is_shared and not key.name  # Release 0.9.0 dropped it when the student left.
-            return [] if stays_with_team and at not in same_work else [at]
-        if len(namesakes := [at for at in same_work if rows[at].name == key.name]) == 1 and key.name:
-            return namesakes
-        if not key.work or key.is_shared or len(same_work) != 1 or len(claimants[key.work]) > 1:
-            return []
-        student = rows[same_work[0]].student
-        has_other_id = student.startswith(_BY_ID) and key.student.startswith(_BY_ID)
-        return [] if student and (student in known or has_other_id) else same_work
-
     assigned, orphans = {}, {}
     for mark in record.hand_marks:
-        if not (indexes := rows_of(mark.subject)) and mark.subject.student:
-            orphans[mark.subject.student] = mark
+        key, same_work = mark.subject, by_work.get(mark.subject.work, [])
+        if not key.student:
+            indexes = same_work
+        elif (own := by_student.get(key.student)) is not None:
+            indexes = [] if ends_with_team(key) and own not in same_work else [own]
+        else:
+            indexes = _with_same_name(key, same_work, rows) or _with_no_other_claim(key, same_work, rows, record)
+        if not indexes and key.student:
+            orphans[key.student] = mark
         for at in indexes:
-            key = rows[at]._replace(digest=mark.subject.digest) if rows[at].student else mark.subject
-            assigned[at] = mark._replace(subject=key)
+            assigned[at] = mark._replace(subject=rows[at]._replace(digest=key.digest) if rows[at].student else key)
     marks = {at: mark for at, mark in assigned.items() if mark.score is not None}
     return marks, [mark for mark in orphans.values() if mark.score is not None]
+
+
+def _with_same_name(key: RowKey, same_work: Sequence[int], rows: Sequence[RowKey]) -> Sequence[int]:
+    """Find the row of a student whose id has changed, by the name and the work."""
+    namesakes = [at for at in same_work if rows[at].name == key.name]
+    return namesakes if key.name and len(namesakes) == 1 else []
+
+
+def _with_no_other_claim(
+    key: RowKey, same_work: Sequence[int], rows: Sequence[RowKey], record: ClassRecord
+) -> Sequence[int]:
+    """Find the row of a student whose name was corrected or left out: the work's, unless it is someone else's."""
+    claimants = {mark.subject.student for mark in record.hand_marks if mark.subject.work == key.work} - {""}
+    if not key.work or key.is_shared or len(same_work) != 1 or len(claimants) > 1:
+        return []
+    student = rows[same_work[0]].student
+    had_own_row = any(row.subject and row.subject.student == student for table in record.tables for row in table)
+    has_other_id = student.startswith(_BY_ID) and key.student.startswith(_BY_ID)
+    return [] if student and (had_own_row or has_other_id) else same_work

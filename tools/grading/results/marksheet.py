@@ -35,8 +35,8 @@ _ANONYMOUS = (
 @dataclass
 class _Row:
     name: str
-    work: int | None
-    """An index into `Marksheet.works`."""
+    work_index: int | None
+    """In `Marksheet.works`."""
     student: Student | None = None
     absence: RecordedResult = _NOTHING_HANDED_IN
     """The result of a student without work."""
@@ -105,13 +105,13 @@ class Marksheet:
     def _assign_hand_marks(self) -> list[HandMark]:
         """Give each row its key and its hand mark, and drop the replaced marks. Return those that have no row."""
         keys = student_keys([row.student for row in self._rows if row.student])
-        team_sizes = Counter(row.work for row in self._rows)
+        team_sizes = Counter(row.work_index for row in self._rows)
         by_student: dict[str, int] = {}
         by_work: defaultdict[str, list[int]] = defaultdict(list)
         for at, row in enumerate(self._rows):
             key = RowKey("", "", keys[row.student][0], row.name) if row.student else RowKey("", "", "")
             if work := self._work(row):
-                key = key._replace(work=work.id, digest=work.digest, is_shared=team_sizes[row.work] > 1)
+                key = key._replace(work=work.id, digest=work.digest, is_shared=team_sizes[row.work_index] > 1)
             self.keys.append(key)
             by_work[key.work].append(at)
             by_student |= dict.fromkeys(keys[row.student] if row.student else (), at)
@@ -125,7 +125,8 @@ class Marksheet:
 
     def due(self) -> list[int]:
         """Return the indexes of the `works` that this run was given, in the order of their rows."""
-        return [*dict.fromkeys(row.work for row in self._rows if row.work is not None and self._is_due(row))]
+        indexes = dict.fromkeys(row.work_index for row in self._rows if self._is_due(row))
+        return [index for index in indexes if index is not None]
 
     def fill(self, results: Iterable[tuple[int, RecordedResult]]) -> Iterator[SubmissionResult]:
         """Take the results of the `due` works, by their position there, and yield this run's rows as they complete."""
@@ -135,7 +136,7 @@ class Marksheet:
             index = due[position]
             self.works[index] = replace(self.works[index], result=result, kept=None).keeping(self.works[index])
             missing.remove(index)
-            while waiting and waiting[0].work not in missing:
+            while waiting and waiting[0].work_index not in missing:
                 yield self._result(waiting.popleft())
 
     def titles(self) -> list[str]:
@@ -190,7 +191,7 @@ class Marksheet:
         yield from filter(None, (self._roster and self._roster.encoding_doubt(), self._class_problem))
         spellings: defaultdict[int | None, set[str]] = defaultdict(set)  # of each submission in a plain class list
         for row in self._rows:
-            spellings[row.work].add(row.student.submission if row.student else "")
+            spellings[row.work_index].add(row.student.submission if row.student else "")
         about_work = self._about_work()
         for row, key in zip(self._rows, self.keys, strict=True):
             result, work = self._result(row), self._work(row)
@@ -201,7 +202,7 @@ class Marksheet:
             if not mark or mark.subject.digest != key.digest:  # A hand mark settles the doubts about the same files.
                 reasons += self._concerns(row, result, without_errors)
             reasons.append("" if without_errors else row.why_unmatched)
-            if work and len(cells := spellings[row.work]) > 1:
+            if work and len(cells := spellings[row.work_index]) > 1:
                 reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
             if row.student and result.cases and _is_unfinished(row.student):
                 reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
@@ -246,14 +247,14 @@ class Marksheet:
             yield f"the hand mark is more than the tests' {points:g} points"
 
     def _work(self, row: _Row) -> RecordedSubmission | None:
-        return None if row.work is None else self.works[row.work]
+        return None if row.work_index is None else self.works[row.work_index]
 
     def _found(self, row: _Row) -> RecordedResult:
         return work.result if (work := self._work(row)) else row.absence
 
     def _is_due(self, row: _Row) -> bool:
         """Check whether this run was given a row's work, or the row has none."""
-        return row.work is None or self.works[row.work].time == self.record.time
+        return row.work_index is None or self.works[row.work_index].time == self.record.time
 
     def _result(self, row: _Row) -> SubmissionResult:
         """Return a row's result as the outputs show it."""

@@ -16,8 +16,9 @@ Nothing here changes a file. The fields of these classes are stored data (record
 import hashlib
 import json
 import os
-from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -123,8 +124,7 @@ class ClassRecord:
 
     def names(self) -> dict[str, str]:
         """Return the name of each submission, by its id."""
-        names = names_of([work.source for work in self.works])
-        return {work.id: name for work, name in zip(self.works, names, strict=True)}
+        return _names(self.works)
 
     def work_named(self, name: str) -> RecordedSubmission:
         """Find the submission that `--forget` means by a name or a path. Raises OutputError."""
@@ -151,31 +151,28 @@ class ClassRecord:
     def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path]) -> ClassRecord:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
         known = [replace(work, is_withdrawn=True) if work.lies_in(given) else work for work in self.works]
-        predecessors = _predecessors(known, works)
-        added = [
-            replace(work, id=os.urandom(8).hex()) if at is None else work.succeeding(known[at])
-            for work, at in zip(works, predecessors, strict=True)
+        found = [
+            work.succeeding(predecessor) if predecessor else replace(work, id=os.urandom(8).hex())
+            for work, predecessor in zip(works, _predecessors(known, works), strict=True)
         ]
-        successors = dict(zip(predecessors, added, strict=True))
-        around = {folder for path in given for folder in (path, *path.parents)}
-        by_hand = {mark.subject.work for mark in self.hand_marks}
-        earlier = [
-            successors.get(at, work)
-            for at, work in enumerate(known)
-            if at in successors or work.id in by_hand or not _was_misread(work, around)
-        ]
-        merged = earlier + [work for work, at in zip(added, predecessors, strict=True) if at is None]
-        if len(merged) == len(added):
-            merged = added
-        elif earlier == sorted(earlier, key=_position):  # A late submission goes where `handed-in/*` would put it.
-            merged.sort(key=_position)
-        return replace(self, works=tuple(merged))
+        needed = {work.id for work in found} | {mark.subject.work for mark in self.hand_marks}
+        earlier = [work for work in known if work.id in needed or not _was_misread(work, given)]
+        return replace(self, works=tuple(_merged(earlier, found)))
 
 
-def _was_misread(work: RecordedSubmission, around: Collection[Path]) -> bool:
+def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
     """Check for a folder of submissions, or a damaged download, that was taken for one student's work."""
     has_mark = work.judged or work.result == OUTDATED
-    return work.source.path in around and not work.source.account and not has_mark
+    return not has_mark and not work.source.account and any(path.is_relative_to(work.source.path) for path in given)
+
+
+def _merged(earlier: Sequence[RecordedSubmission], found: list[RecordedSubmission]) -> list[RecordedSubmission]:
+    """Order the class. A run on everyone decides the order, and a late submission goes where `in/*` would put it."""
+    works = [*{work.id: work for work in (*earlier, *found)}.values()]
+    if len(works) == len(found):
+        return found
+    was_sorted = works[: len(earlier)] == sorted(works[: len(earlier)], key=_position)
+    return sorted(works, key=_position) if was_sorted else works
 
 
 def _position(work: RecordedSubmission) -> str:
@@ -183,35 +180,58 @@ def _position(work: RecordedSubmission) -> str:
     return f"{source.path}/{source.account.name}_{source.account.id}" if source.account else str(source.path)
 
 
-def _predecessors(earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission]) -> list[int | None]:
-    """Return the index of the earlier version of each work, if there is one."""
-    unused = {work.address: at for at, work in enumerate(earlier)}
-    found = [unused.pop(work.address, None) for work in works]
-    names = names_of([work.source for work in earlier])
-    moved = {
-        trace: at
-        for at in unused.values()
-        if earlier[at].source.account or earlier[at].is_gone
-        for trace in _traces(earlier[at], [names[at]])
-    }
-    taken = set(found)
-    for index, work in enumerate(works):
-        path = work.source.path
-        traces = _traces(work, [stem(path.name), path.name, path.parent.name, "/".join(path.parts[-2:])])
-        if found[index] is None:
-            found[index] = next((moved[one] for one in traces if one in moved and moved[one] not in taken), None)
-            taken.add(found[index])
-    return found
+def _predecessors(
+    earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission]
+) -> Iterator[RecordedSubmission | None]:
+    """Yield the earlier version of each work: the one at its address, or else one whose address has changed."""
+    unused = {work.address: work for work in earlier}
+    same_address = [unused.pop(work.address, None) for work in works]
+    lost = [work for work in unused.values() if work.source.account or work.is_gone]
+    names = _names(earlier)
+    for new, predecessor in zip(works, same_address, strict=True):
+        matches = chain(
+            (old for old in lost if _has_same_account(old, new)),
+            (old for old in lost if _was_renamed(old, new)),
+            (old for old in lost if _was_moved(old, new, names[old.id])),
+            (old for old in lost if _was_replaced(old, new)),
+        )
+        if not predecessor and (predecessor := next(matches, None)):
+            lost.remove(predecessor)
+        yield predecessor
 
 
-def _traces(work: RecordedSubmission, names: Sequence[str]) -> Iterator[Hashable]:
-    """Yield the signs by which a work with one of these *names* is recognised after its address has changed."""
-    path, account = work.source.path, work.source.account
-    if account and account.id:  # A name was corrected. On Moodle, a group may have a participant's number.
-        is_certain = account.platform is not Platform.MOODLE and account.id_is_certain
-        yield account.platform, account.id, is_certain or work.digest
-    elif not account:
-        yield "renamed", work.digest, work.inode
-        yield from (("moved", work.digest, name) for name in names)
-    if work.source.is_whole and not account:
-        yield "replaced", path.parent, stem(path.name) if work.source.is_file else path.name
+def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
+    """Recognise a student whose name was corrected. On Moodle, a group may have a participant's number."""
+    one, other = old.source.account, new.source.account
+    if not (one and other and one.id and (one.platform, one.id) == (other.platform, other.id)):
+        return False
+    return old.digest == new.digest or (
+        one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
+    )
+
+
+def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:
+    """Recognise the same file or folder under another name."""
+    return (old.digest, old.inode) == (new.digest, new.inode) and _are_plain(old, new)
+
+
+def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> bool:
+    """Recognise a copy in another place, whose path still has the *name* of the old work."""
+    path = new.source.path
+    is_copy = old.digest == new.digest and _are_plain(old, new)
+    return is_copy and name in (stem(path.name), path.name, path.parent.name, "/".join(path.parts[-2:]))
+
+
+def _was_replaced(old: RecordedSubmission, new: RecordedSubmission) -> bool:
+    """Recognise new work in the same place and in another form, such as `ann.zip` for the folder `ann`."""
+    stems = {stem(one.path.name) if one.is_file else one.path.name for one in (old.source, new.source)}
+    return len(stems) == 1 and old.source.path.parent == new.source.path.parent and _are_plain(old, new)
+
+
+def _are_plain(*works: RecordedSubmission) -> bool:
+    """Check that no work has an account, which would say whose it is."""
+    return not any(work.source.account for work in works)
+
+
+def _names(works: Sequence[RecordedSubmission]) -> dict[str, str]:
+    return {work.id: name for work, name in zip(works, names_of([work.source for work in works]), strict=True)}

@@ -12,6 +12,7 @@ from typing import Any
 
 from base.system.files import exists
 from control.output_paths import OutputError
+from tools.grading.results.record import RowKey
 
 
 def records_of(output: Path) -> list[Path]:
@@ -26,6 +27,11 @@ def is_copy(file: Path, time: int) -> bool:
         data = json.loads(file.read_bytes())
         return bool(data["version"] == 1 and data["time"] == time)
     return False
+
+
+def ends_with_team(key: RowKey) -> bool:
+    """Check for a hand mark that release 0.9.0 dropped when its student left the team. It has no name."""
+    return key.is_shared and not key.name
 
 
 def convert(data: dict[str, Any], file: Path, csv: Path) -> dict[str, Any]:
