@@ -8,7 +8,7 @@ latest, marksheet                name and match its work, and give each student 
 csv_edits, hand_marks            read the teacher's scores from the CSV file, and find their rows
 gradebook                        fills in a Canvas or Moodle export
 grading_run                      takes one run through these steps
-outputs                          writes the results, unless that would destroy something
+outputs, stamps                  write the results, unless that would destroy something
 reporters, feedback              text, JSON, CSV and CI formats; a student's HTML page
 explain                          explains correct answers from a run of Daadkvs
 

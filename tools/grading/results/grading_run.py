@@ -15,10 +15,10 @@ from tools.grading.judging.case import Case
 from tools.grading.results.csv_edits import with_edits
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import GradeOutputs, is_left, replace_copies_by_stamps
+from tools.grading.results.outputs import GradeOutputs, attempt, is_left
 from tools.grading.results.record import ClassRecord
 from tools.grading.results.record_file import START_AFRESH, damaged, has_content, read_record, record_path
-from tools.grading.results.record_version_1 import is_copy, records_of
+from tools.grading.results.record_version_1 import records_of, replace_copies_by_stamps
 from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 
 
@@ -142,9 +142,7 @@ class GradingRun:
         refusals |= self._outputs.refusals(sheet)
         errors = self._outputs.write_files(sheet, gradebook.to_text() if gradebook else "", refusals, progress)
         if csv and not errors:
-            outputs = {csv, *(one.output for one in self._stored.outputs)}
-            if copies := [file for path in outputs for file in records_of(path) if is_copy(file, self._stored.time)]:
-                errors = replace_copies_by_stamps(self._stored, copies)
+            errors = attempt(replace_copies_by_stamps, self._stored, csv)
         return sheet, [*refusals.values(), *errors]
 
     def current_digest(self, work: RecordedSubmission) -> str:

@@ -6,8 +6,7 @@ work of at least as many students. The CSV file and the upload have no stamp, an
 """
 
 import os
-import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -23,11 +22,9 @@ from tools.grading.results.feedback import render_pages
 from tools.grading.results.marksheet import Marksheet
 from tools.grading.results.record import ClassRecord, SuiteStamp, WrittenFile
 from tools.grading.results.record_file import has_content, save_record
-from tools.grading.results.record_version_1 import records_of
+from tools.grading.results.record_version_1 import records_of, remove_copies
 from tools.grading.results.reporters import made_unique, render
-
-_FROM_RECORD = "a record of marks"
-_STAMP = re.compile(rf"made.from\W+({_FROM_RECORD}|the work of (?P<students>\d+) students?)\W+\Z".encode())
+from tools.grading.results.stamps import FROM_RECORD, read_stamp, stamped
 
 
 @dataclass(frozen=True)
@@ -103,7 +100,7 @@ class GradeOutputs:
 
     def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet) -> str:
         """Check a file that the run's record, if there is one, doesn't list."""
-        stamp = _read_stamp(file.path)
+        stamp = read_stamp(file.path)
         if stamp and stamp["students"]:
             is_larger = int(stamp["students"]) > _students_in(file, sheet)
             return "it has the marks of students whose work this run doesn't have" * is_larger
@@ -121,13 +118,15 @@ class GradeOutputs:
         Whenever this is killed, the stored record fits the files. It is saved first with what they hold now and will
         hold, and then with the latter alone.
         """
-        errors = _attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
+        errors = attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
         has_folder = self.pages and not errors
         pages = self.planned_pages(sheet) if has_folder else {}
         files = [file for file in self._planned_files() if file.path not in refused]
         record, tables = sheet.record, (sheet.table(),)
         during = record.with_outputs(file for file in (*files, *pages.values()) if file.path not in refused)
-        errors += self._remove_stale_records()
+        errors += attempt(
+            remove_copies, [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
+        )
         if failure := self._save(replace(during, tables=record.tables + tables)):
             return errors + failure
         for file in files:
@@ -147,12 +146,7 @@ class GradeOutputs:
         return [error for form in forms for error in self._write(form, sheet, upload)]
 
     def _save(self, record: ClassRecord) -> list[str]:
-        return _attempt(save_record, record, self.csv) if self.csv else []
-
-    def _remove_stale_records(self) -> list[str]:
-        """Delete the records of outputs that were deleted, or they would pass for those of the new outputs."""
-        deleted = (path for path in self.real_paths.values() if path != self.csv and not is_left(path))
-        return [error for path in deleted for file in records_of(path) for error in _attempt(file.unlink)]
+        return attempt(save_record, record, self.csv) if self.csv else []
 
     def _write(self, form: str, sheet: Marksheet, upload: str) -> list[str]:
         path = self.files[form]
@@ -162,22 +156,22 @@ class GradeOutputs:
             problems = [*self.problems, *sheet.problems()]
             text = render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest)
         if path == "-":
-            return _attempt(print, text, end="", flush=True)
+            return attempt(print, text, end="", flush=True)
         if self.is_class and form in self.real_paths and form != "csv":
             return self._write_own(WrittenFile(self.real_paths[form], form), text, sheet)
-        return _attempt(write_file, path, text.encode(), append=form == "summary")
+        return attempt(write_file, path, text.encode(), append=form == "summary")
 
     def _write_own(self, file: WrittenFile, text: str, sheet: Marksheet) -> list[str]:
         students = _students_in(file, sheet)
-        origin = _FROM_RECORD if self.csv else f"the work of {counted(students, 'student')}"
-        return _attempt(write_own, file.path, (_stamped(file.form, text, origin) if self.is_class else text).encode())
+        origin = FROM_RECORD if self.csv else f"the work of {counted(students, 'student')}"
+        return attempt(write_own, file.path, (stamped(file.form, text, origin) if self.is_class else text).encode())
 
     def _remove_obsolete_pages(self, record: ClassRecord, pages: Collection[WrittenFile]) -> list[str]:
         """Delete the unedited pages of rows that are gone, or have another title now."""
         folder = self.real_paths["feedback"]
         obsolete = {file.path for file in record.outputs if file.output == folder}
         obsolete -= {page.path for page in pages}
-        return [error for path in obsolete - {*users_files(obsolete)} for error in _attempt(path.unlink, True)]
+        return [error for path in obsolete - {*users_files(obsolete)} for error in attempt(path.unlink, True)]
 
     def _write_pages(
         self, sheet: Marksheet, pages: Mapping[int, WrittenFile], progress: Callable[[str], None]
@@ -198,16 +192,6 @@ class GradeOutputs:
         return errors
 
 
-def replace_copies_by_stamps(record: ClassRecord, copies: Iterable[Path]) -> list[str]:
-    """Stamp the unedited outputs of a record of version 1, and delete its *copies*. Return the errors."""
-    edited = set(users_files(file.path for file in record.outputs))
-    errors = []
-    for path, form, _ in record.outputs:
-        if has_content(path) and path not in edited and not _read_stamp(path):
-            errors += _attempt(write_own, path, _stamped(form, path.read_bytes().decode(), _FROM_RECORD).encode())
-    return errors or [error for copy in copies for error in _attempt(copy.unlink, True)]
-
-
 def is_file_path(path: str | None) -> bool:
     """Check that an option names a regular file or a new one, and not a stream."""
     return bool(path and path != "-" and not is_stream(path))
@@ -222,22 +206,7 @@ def _students_in(file: WrittenFile, sheet: Marksheet) -> int:
     return sum(bool(row.work) for row in ([file.row] if file.row else sheet.keys))
 
 
-def _stamped(form: str, text: str, origin: str) -> str:
-    if form == "json":
-        return text.removesuffix("\n}\n") + f',\n "made_from": "{origin}"\n}}\n'
-    if form == "tap":
-        return f"{text}# made from {origin}\n"
-    return text if form == "gradebook" else f"{text}<!-- made from {origin} -->\n"
-
-
-def _read_stamp(path: Path) -> re.Match[bytes] | None:
-    with suppress(OSError), path.open("rb") as file:
-        file.seek(max(0, path.stat().st_size - 100))
-        return _STAMP.search(file.read())
-    return None
-
-
-def _attempt(action: Callable[..., object], *arguments: object, **keywords: object) -> list[str]:
+def attempt(action: Callable[..., object], *arguments: object, **keywords: object) -> list[str]:
     """Call a function that writes, and return its error, if there is one."""
     try:
         action(*arguments, **keywords)

@@ -6,13 +6,16 @@ handed out, its copy went above that folder, as `.pages%marks.csv.record`. A cop
 
 import json
 import os
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from base.system.files import exists
 from control.output_paths import OutputError
-from tools.grading.results.record import RowKey
+from control.own_outputs import users_files, write_own
+from tools.grading.results.record import ClassRecord, RowKey
+from tools.grading.results.stamps import FROM_RECORD, read_stamp, stamped
 
 
 def records_of(output: Path) -> list[Path]:
@@ -21,8 +24,26 @@ def records_of(output: Path) -> list[Path]:
     return [place for place in places if os.path.isfile(place) and os.path.getsize(place)]
 
 
-def is_copy(file: Path, time: int) -> bool:
-    """Check whether a file is a copy of the record of version 1 that has this `time`."""
+def remove_copies(deleted_outputs: Iterable[Path]) -> None:
+    """Delete the copies of outputs that are gone, or they would pass for those of new ones. Raises OSError."""
+    for output in deleted_outputs:
+        for copy in records_of(output):
+            copy.unlink()
+
+
+def replace_copies_by_stamps(record: ClassRecord, csv: Path) -> None:
+    """If a record still has copies, stamp its unedited outputs, and delete the copies. Raises OSError."""
+    outputs = {csv, *(file.output for file in record.outputs)}
+    if not (copies := [file for path in outputs for file in records_of(path) if _is_copy(file, record.time)]):
+        return
+    for path, form, _ in record.outputs:
+        if exists(path) and not read_stamp(path) and not users_files([path]):
+            write_own(path, stamped(form, path.read_bytes().decode(), FROM_RECORD).encode())
+    for copy in copies:
+        copy.unlink()
+
+
+def _is_copy(file: Path, time: int) -> bool:
     with suppress(OSError, ValueError, TypeError, KeyError):
         data = json.loads(file.read_bytes())
         return bool(data["version"] == 1 and data["time"] == time)
