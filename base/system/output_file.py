@@ -16,6 +16,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from base.system.descriptors import possible_descriptors
 from base.system.files import write_all
@@ -26,13 +27,24 @@ _IRREPLACEABLE = (errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EROFS, errno.EPE
 """How a replacement fails for a mount point, in a folder that we can't change, or for another user's file."""
 
 
-def write_file(path: AnyPath, data: bytes, *, append: bool = False) -> None:
-    """Make *data* the content of a file, or *append* it. Follows links. Raises OSError, which names *path*."""
+class _Permissions(NamedTuple):
+    owner: int
+    group: int
+    mode: int
+    acls: dict[str, bytes]
+    """The extended attributes in which Linux keeps access control lists."""
+
+
+def write_file(path: AnyPath, data: bytes, *, append: bool = False, like: Path | None = None) -> None:
+    """Make *data* the content of a file, or *append* it. Follows links. Raises OSError, which names *path*.
+
+    The file takes the permissions of the file *like*, if that is given, instead of keeping its own.
+    """
     with naming(path):
         if append or is_stream(path):
             _write_stream(path, data, os.O_APPEND if append else os.O_TRUNC)
         else:
-            _write_regular(Path(os.path.realpath(path)), data)
+            _write_regular(Path(os.path.realpath(path)), data, like)
 
 
 @contextmanager
@@ -86,24 +98,27 @@ def _write_stream(path: AnyPath, data: bytes, flags: int) -> None:
                 rest = rest[written:]
 
 
-def _write_regular(target: Path, data: bytes) -> None:
+def _write_regular(target: Path, data: bytes, like: Path | None) -> None:
     """Create or replace a file. A signal waits until that is done, so only SIGKILL can leave a draft behind."""
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
     try:
         if not os.path.lexists(target):
-            _write_and_rename(target, data, is_new=True)
-            return
-        with target.open("r+b", buffering=0) as file:  # fails for a file that is write-protected
-            if os.fstat(file.fileno()).st_nlink > 1 or not _try_to_replace(target, data):
+            _write_and_rename(target, data, like, is_new=True)
+        elif target.stat().st_nlink > 1 or not _try_to_replace(target, data, like):
+            if like and not _copy_permissions(like, target) and _may_be_wider(target, like):
+                raise OSError(errno.EPERM, f"only its owner can give it the permissions of {like.name}")
+            with target.open("r+b", buffering=0) as file:
                 _overwrite(file.fileno(), data, file.readall())
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def _try_to_replace(target: Path, data: bytes) -> bool:
+def _try_to_replace(target: Path, data: bytes, like: Path | None) -> bool:
     """Return False, and change nothing, if a new file can't take the place of the *target*."""
     try:
-        _write_and_rename(target, data, is_new=False)
+        if not like:
+            target.open("r+b").close()  # fails for a file that is write-protected
+        _write_and_rename(target, data, like or target, is_new=False)
     except OSError as error:
         if error.errno in _IRREPLACEABLE:
             return False
@@ -111,13 +126,13 @@ def _try_to_replace(target: Path, data: bytes) -> bool:
     return True
 
 
-def _write_and_rename(target: Path, data: bytes, *, is_new: bool) -> None:
+def _write_and_rename(target: Path, data: bytes, like: Path | None, *, is_new: bool) -> None:
     draft = target.with_name(f".daadkvs-{os.urandom(6).hex()}.tmp")
-    fd = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666 if is_new else 0o600)
+    fd = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if like else 0o666)
     try:
         with open(fd, "wb", buffering=0):
-            if not is_new:
-                _copy_permissions(target, draft, fd)
+            if like and not _copy_permissions(like, draft) and not is_new:
+                raise OSError(errno.EPERM, os.strerror(errno.EPERM))
             write_all(fd, data, 0)
             if not is_new:
                 os.fsync(fd)  # or a power failure could leave neither version
@@ -127,16 +142,38 @@ def _write_and_rename(target: Path, data: bytes, *, is_new: bool) -> None:
         raise
 
 
-def _copy_permissions(target: Path, draft: Path, fd: int) -> None:
-    """Give a draft, open as *fd*, the owner, group and mode of the *target*, and on Linux its access control list."""
-    wanted, current = target.stat(), os.fstat(fd)
-    if (wanted.st_uid, wanted.st_gid) != (current.st_uid, current.st_gid):
-        os.fchown(fd, wanted.st_uid, wanted.st_gid)
+def _copy_permissions(source: Path, target: Path) -> bool:
+    """Give a file the permissions of another, and return whether it has them all.
+
+    This never widens them: a file that can't have the group or an access control list becomes private.
+    """
+    wanted = _permissions_of(source)
+    with suppress(OSError):
+        target.chmod(0o600)
+        os.chown(target, -1, wanted.group)
+        if sys.platform == "linux":
+            for name in _permissions_of(target).acls.keys() - wanted.acls.keys():
+                os.removexattr(target, name)
+            for name, acl in wanted.acls.items():
+                os.setxattr(target, name, acl)  # If copystat fails at this, it gives the list's mask to the group.
+        shutil.copystat(source, target)
+        os.utime(target)
+        os.chown(target, wanted.owner, -1)
+    return _permissions_of(target) == wanted
+
+
+def _permissions_of(path: Path) -> _Permissions:
+    status, acls = path.stat(), {}
     if sys.platform == "linux":
-        with suppress(OSError):  # The draft has a list only if its folder has a default one.
-            os.removexattr(fd, "system.posix_acl_access")
-    shutil.copystat(target, draft)
-    os.utime(fd)
+        with suppress(OSError):  # Not every file system has extended attributes.
+            acls = {name: os.getxattr(path, name) for name in os.listxattr(path) if name.startswith("system.")}
+    return _Permissions(status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode), acls)
+
+
+def _may_be_wider(path: Path, other: Path) -> bool:
+    """Check whether a file is shared, and not in the same way as another."""
+    one, wanted = _permissions_of(path), _permissions_of(other)
+    return bool(one.mode & 0o077) and one._replace(owner=wanted.owner) != wanted
 
 
 def _overwrite(fd: int, data: bytes, earlier: bytes) -> None:

@@ -10,6 +10,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.grades import require_namespaces
+from support.privileges import IS_ROOT, WITHOUT_PRIVILEGES
 
 from base.system.output_file import write_file
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
@@ -82,6 +84,72 @@ def test_access_control_list_is_kept(file: Path, has_own: bool) -> None:
     before = {name: os.getxattr(file, name) for name in os.listxattr(file)}
     write_file(file, b"new")
     assert {name: os.getxattr(file, name) for name in os.listxattr(file)} == before and file.read_bytes() == b"new"
+
+
+def permissions(path: Path) -> tuple[int, int, dict[str, bytes]]:
+    names = os.listxattr(path) if sys.platform == "linux" else []
+    return path.stat().st_mode, path.stat().st_gid, {name: os.getxattr(path, name) for name in names}
+
+
+def share(path: Path, reader: int = 1234) -> None:
+    try:
+        os.setxattr(path, "system.posix_acl_access", acl(reader))
+    except AttributeError, OSError:
+        pytest.skip("not applicable: this file system has no access control lists of Linux")
+
+
+@pytest.mark.parametrize("kind", ["new", "file", "hard link"])
+def test_file_follows_the_permissions_of_another(file: Path, kind: str) -> None:
+    copy = file.with_name("copy")
+    if kind != "new":
+        copy.write_bytes(EARLIER)
+    if kind == "hard link":
+        file.with_name("link").hardlink_to(copy)
+    for change in (
+        lambda: file.chmod(0o440),
+        lambda: file.chmod(0o664),
+        lambda: share(file),
+        lambda: os.removexattr(file, "system.posix_acl_access"),
+    )[kind == "hard link" :]:
+        change()
+        write_file(copy, b"new", like=file)
+        assert (permissions(copy), copy.read_bytes()) == (permissions(file), b"new")
+
+
+@pytest.mark.skipif(not IS_ROOT, reason="not applicable: only root can give files to others")
+@pytest.mark.parametrize(
+    ("source", "before", "after"),
+    [
+        ((0, 4321, 0o664), None, (0, 0, 0o600)),
+        ((0, 4321, 0o664), (0, 0, 0o644), (0, 0, 0o600)),
+        ((4321, 0, 0o660), (0, 0, 0o666), (0, 0, 0o660)),
+        ((4321, 0, 0o660), (4321, 0, 0o660), (4321, 0, 0o660)),
+        ((4321, 0, 0o660), (4321, 0, 0o666), None),
+    ],
+    ids=["new, other group", "other group", "other owner", "both another's", "another's and wider"],
+)
+def test_permissions_are_never_widened(file: Path, source: tuple, before: tuple | None, after: tuple | None) -> None:
+    copy = file.with_name("copy")
+    for path, (owner, group, mode) in [(file, source), *[(copy, before)] * bool(before)]:
+        path.write_bytes(EARLIER)
+        os.chown(path, owner, group)
+        path.chmod(mode)
+    program = "import sys, pathlib; from base.system.output_file import write_file as write; "
+    program += "write(sys.argv[1], b'new', like=pathlib.Path(sys.argv[2]))"
+    errors = errors_of([*WITHOUT_PRIVILEGES, sys.executable, "-B", "-c", program, copy, file])
+    status = copy.stat()
+    assert (status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode)) == (after or before)
+    assert (copy.read_bytes(), "only its owner" in errors) == ((b"new", False) if after else (EARLIER, True))
+
+
+@pytest.mark.long
+def test_list_that_cannot_be_copied_is_kept(file: Path) -> None:
+    """The user in the list has no id in the namespace."""
+    require_namespaces()
+    share(file)
+    before = permissions(file)
+    assert not errors_of(["unshare", "-Ur", *writer(file, 3)])
+    assert (permissions(file), file.read_bytes()) == (before, b"xxx")
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="not applicable: root may write everywhere")
