@@ -185,11 +185,11 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
     _report("error", (error for error in errors if error not in ungraded))
     sheet, write_errors = run.finish(results, gradebook, is_own_upload, show_progress)
     signals.install(signals.stop)
-    write_errors += outputs.write_streams(sheet, gradebook.to_text() if gradebook else "")
+    write_errors += outputs.write_streams(sheet)
     _report("error", write_errors)
     if not isinstance(stopped, Exception):
         attention = sheet.attention(run.current_digest, not (_prints_text(options) and options.is_class))
-        _print_closing_notes(options, suite, gradebook, workers.notes, attention)
+        _print_closing_notes(options, suite, sheet.gradebook, workers.notes, attention)
     if stopped:
         raise stopped
     if suite.problems or errors or write_errors:
@@ -309,10 +309,11 @@ def _print_closing_notes(
         ]
         lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
-    if attention := [*map(describe_unused_output, suite.unused_outputs), *doubts]:
-        lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
+    lines = [printable(line, _MAX_MESSAGE_LENGTH) for line in lines]
+    if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
+        lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:
-        print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)
+        print(line, file=sys.stderr if quiet else sys.stdout)
 
 
 def _prints_text(options: argparse.Namespace) -> bool:
@@ -390,7 +391,7 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
         action="extend",
         default=[],
         metavar="NAME",
-        help="remove these submissions from the record of --csv",
+        help="remove these submissions, or the hand marks of these former students, from the record of --csv",
     )
     add(
         "--python",

@@ -73,6 +73,8 @@ class Gradebook:
         """What to remember for the next run, by assignment and student."""
         self.replaced: dict[Student, str] = {}
         """A sentence for each grade that the upload replaces by another."""
+        self.unchanged: dict[Student, str] = {}
+        """Why a cell was not filled in, if it wasn't."""
         self.filled: dict[Student, str] = {}
         """The grade for each cell that was empty."""
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None

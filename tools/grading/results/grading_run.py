@@ -49,7 +49,9 @@ class GradingRun:
         self._given = {Path(os.path.abspath(path)) for path in submissions}
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
-        self._forgotten = [*map(self._stored.work_named, forget)]
+        self._forgotten = [*filter(None, map(self._stored.work_named, forget))]
+        self._forgotten_marks = [name for name in forget if not self._stored.work_named(name)]
+        self._at_start = self._stored  # with the teacher's changes, once `plan` has read them
         self._result_paths = {*outputs.real_paths.values(), *(file.output for file in self._stored.outputs)}
         self._works: list[RecordedSubmission] = []  # what this run was given
         self._due: list[int] = []  # their indexes, in the order in which they are graded
@@ -57,13 +59,15 @@ class GradingRun:
     def _load(self, csv: Path) -> ClassRecord:
         """Read the record of the CSV file, or else the one that release 0.9.0 has left with another output.
 
-        A record counts while its CSV file or one of the named outputs is left, so deleting them starts afresh.
+        A record counts while its CSV file or any other output is left, so deleting them all starts afresh.
         """
-        suite, named = self._outputs.suite, [path for path in self._outputs.real_paths.values() if is_left(path)]
-        others = [file for path in named for file in records_of(path)]
-        for file in [*records_of(csv), *others] if named else ():
+        suite, new_id = self._outputs.suite, os.urandom(8).hex()
+        others = [file for path in self._outputs.real_paths.values() if is_left(path) for file in records_of(path)]
+        for file in [*records_of(csv), *others]:
             record = read_record(file, csv, suite.folder, self._given)
-            if not has_content(csv) and all(one.output not in named for one in record.outputs):
+            record = replace(record, id=record.id or new_id)
+            record = replace(record, outputs=self._outputs.made_from(record))
+            if not has_content(csv) and not record.outputs:
                 continue
             if record.suite.digest == suite.digest:
                 if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
@@ -75,7 +79,7 @@ class GradingRun:
                     f"{os.path.relpath(file)}: it has marks from another suite, {tests}; write to other paths"
                 )
             return record
-        return ClassRecord(suite)
+        return ClassRecord(suite, id=new_id)
 
     def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found."""
@@ -95,7 +99,8 @@ class GradingRun:
         self._works = [identify(source, submission, self._result_paths, self._time) for source, submission in found]
         if given := [work for work in self._forgotten if any(work.address == new.address for new in self._works)]:
             raise OutputError(f"--forget: {os.path.relpath(given[0].source.path)} is also given with --submissions")
-        sheet = self._sheet(self._edited())
+        self._at_start = self._edited()
+        sheet = self._sheet(self._at_start)
         positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
         due = []
         for index in sheet.due():
@@ -135,15 +140,15 @@ class GradingRun:
             sheet = self._sheet(self._edited())
         except OutputError as error:
             assert csv
-            sheet, refusals = self._sheet(self._stored), {csv: str(error)}
-        if gradebook:
+            sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
+        refusals |= self._outputs.refusals(sheet)
+        if gradebook and self._outputs.real_paths.get("gradebook") not in refusals:
             gradebook.recall(sheet.record.entered, is_own_upload)
             sheet.fill_in(gradebook)
-        refusals |= self._outputs.refusals(sheet)
-        errors = self._outputs.write_files(sheet, gradebook.to_text() if gradebook else "", refusals, progress)
+        errors = self._outputs.write_files(sheet, refusals, progress)
         if csv and not errors:
             errors = attempt(replace_copies_by_stamps, self._stored, csv)
-        return sheet, [*refusals.values(), *errors]
+        return sheet, [*(line for refusal in refusals.values() for line in refusal.splitlines()), *errors]
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
@@ -163,4 +168,12 @@ class GradingRun:
     def _sheet(self, record: ClassRecord) -> Marksheet:
         works = tuple(work for work in record.works if work not in self._forgotten)
         record = replace(record, time=self._time, works=works).with_suite(self._outputs.suite)
-        return Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)
+        sheet = Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)
+        unwanted = [*map(sheet.orphan_named, self._forgotten_marks)]
+        if self._roster:  # Without one, nobody has left it.
+            ids = {work.id for work in self._forgotten}
+            unwanted += [mark for mark in sheet.orphans.values() if mark.subject.work in ids]
+        if not unwanted:
+            return sheet
+        hand_marks = tuple(mark for mark in sheet.record.hand_marks if mark not in unwanted)
+        return Marksheet(replace(sheet.record, hand_marks=hand_marks), self._cases, self._roster)

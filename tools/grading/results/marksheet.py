@@ -1,11 +1,14 @@
 """Names and matches all work in a record, and gives each row its mark. Also collects what the teacher should check."""
 
+import os
 import shlex
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from base.system.display import listed
+from base.system.display import listed, printable
+from control.output_paths import OutputError
+from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.owners import NO_SUBMISSION, Match, match_students
 from tools.grading.intake.platforms import Platform
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
@@ -16,12 +19,18 @@ from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.hand_marks import assign_hand_marks, student_keys
 from tools.grading.results.latest import latest_works, named
 from tools.grading.results.record import ClassRecord, HandMark, RowKey, WrittenRow
-from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, in_doubt
-from tools.grading.results.reporters import csv_rows, made_unique
+from tools.grading.results.recorded_submission import UNFINISHED, RecordedResult, RecordedSubmission, in_doubt
+from tools.grading.results.reporters import csv_rows, made_unique, one_line
 from tools.grading.results.scoring import SubmissionResult, total_points
 from tools.grading.running.grader_failures import BUG
 
 _NOTHING_HANDED_IN = RecordedResult(problem="nothing was handed in", fault=Fault.EMPTY)
+_NOT_COUNTED = in_doubt("it was not graded, because other work counted then")
+
+_MANY = 3
+"""So many rows with the same cause share an entry."""
+
+_MAX_ENTRY_LENGTH = 1000
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
@@ -43,10 +52,6 @@ class _Row:
     hand_mark: HandMark | None = None
     why_unmatched: str = ""
     """Why a submission has no student, although there is a class list."""
-    why_unchanged: str = ""
-    """Why the student's gradebook cell was not filled in."""
-    replacement: str = ""
-    """Which earlier grade in that cell was overwritten."""
 
 
 class Marksheet:
@@ -59,18 +64,27 @@ class Marksheet:
         """The names of the `works`."""
         self.unmatched: list[str] = []
         """The names of the submissions that match no row."""
-        self.record, self._roster = record, roster
+        works = (
+            replace(work, result=_NOT_COUNTED) if work.id in self._superseded and work.result == UNFINISHED else work
+            for work in record.works
+        )
+        self.record, self._roster = replace(record, works=tuple(works)), roster
         self._rows: list[_Row] = []
         platforms = {work.source.account.platform for work in self.works if work.source.account}
         is_canvas = roster is not None and roster.kind is RosterKind.CANVAS
         self._may_hide_members = is_canvas and Platform.CANVAS in platforms
         self._is_anonymous = is_canvas and platforms == {Platform.ANONYMOUS_CANVAS}
-        self._class_problem = _ANONYMOUS if self._is_anonymous else ""  # why no cell at all can be filled in
         self._add_rows(match_students(roster, self.submissions) if roster else {})
         self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
+        self._spellings: defaultdict[int | None, set[str]] = defaultdict(set)  # of each work in a plain class list
+        for row in self._rows:
+            self._spellings[row.work_index].add(row.student.submission if row.student else "")
         self.keys: list[RowKey] = []
         """What each row is about."""
-        self._orphaned_marks = self._assign_hand_marks()
+        self.orphans = _by_label(self._assign_hand_marks(), record.names().values())
+        """The hand marks whose students have no row, by what `--forget` calls them."""
+        self.gradebook: Gradebook | None = None
+        """The upload. It is dropped if it can't be written, so that nothing announces it."""
 
     def _add_rows(self, matches: dict[Student, Match]) -> None:
         for student, match in matches.items():
@@ -123,6 +137,14 @@ class Marksheet:
         self.record = replace(self.record, hand_marks=tuple(marks))
         return orphans
 
+    def orphan_named(self, name: str) -> HandMark:
+        """Find the hand mark that `--forget` means, if no submission has that name. Raises OutputError."""
+        found = [mark for mark in self.orphans.values() if name in (mark.subject.name, mark.subject.student)]
+        if len(found) != 1:
+            known = abbreviate([*self.orphans, *self.record.names().values()]) or "none"
+            raise OutputError(f"--forget: the record has no submission or former student {name!r}; it has {known}")
+        return found[0]
+
     def due(self) -> list[int]:
         """Return the indexes of the `works` that this run was given, in the order of their rows."""
         indexes = dict.fromkeys(row.work_index for row in self._rows if self._is_due(row))
@@ -168,12 +190,10 @@ class Marksheet:
 
     def fill_in(self, gradebook: Gradebook) -> None:
         """Enter the marks, once all results are known. `attention` then lists the cells that were replaced or left."""
-        self._class_problem = self._class_problem or gradebook.problem
-        for row in () if self._class_problem else self._rows:
+        self.gradebook = gradebook
+        for row in () if self._is_anonymous or gradebook.problem else self._rows:
             if row.student:
-                row.why_unchanged = self._enter(row, row.student, gradebook)
-                row.replacement = gradebook.replaced.get(row.student, "")
-        self.record = replace(self.record, entered=gradebook.entered)
+                gradebook.unchanged[row.student] = self._enter(row, row.student, gradebook)
 
     def _enter(self, row: _Row, student: Student, gradebook: Gradebook) -> str:
         result = self._result(row)
@@ -184,53 +204,102 @@ class Marksheet:
         return gradebook.enter(student, result.score, is_current, is_missing)
 
     def attention(self, digest_now: Callable[[RecordedSubmission], str], without_errors: bool = False) -> Iterator[str]:
-        """Yield a line for each row that has no mark, or one that should be checked or wasn't entered.
+        """Yield the entries of the teacher's list: the rows without a mark, the class's problems, and the other rows.
 
         *without_errors* leaves out this run's errors and `unmatched` submissions, for a caller that has reported those.
         """
-        yield from filter(None, (self._roster and self._roster.encoding_doubt(), self._class_problem))
-        spellings: defaultdict[int | None, set[str]] = defaultdict(set)  # of each submission in a plain class list
-        for row in self._rows:
-            spellings[row.work_index].add(row.student.submission if row.student else "")
-        about_work = self._about_work()
+        about_work, about_class = self._about_work(digest_now)
+        unmarked, marked = defaultdict(list), defaultdict(list)  # the titles of each entry
         for row, key in zip(self._rows, self.keys, strict=True):
-            result, work = self._result(row), self._work(row)
-            reasons = [row.replacement, *about_work[key.work]]
-            if mark := row.hand_mark:
-                has_changed = mark.subject.digest != (digest_now(work) if work else "")
-                reasons += self._about_hand_mark(mark, replace(result, hand_mark=None), has_changed)
-            if not mark or mark.subject.digest != key.digest:  # A hand mark settles the doubts about the same files.
-                reasons += self._concerns(row, result, without_errors)
-            reasons.append("" if without_errors else row.why_unmatched)
-            if work and len(cells := spellings[row.work_index]) > 1:
-                reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
-            if row.student and result.cases and _is_unfinished(row.student):
-                reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
-            if any(reasons) or row.why_unchanged:
-                reasons += [] if any(reasons) and row.why_unchanged.startswith(NO_ANSWER) else [row.why_unchanged]
-                text = "; ".join(filter(None, dict.fromkeys(reasons)))
-                yield f"{result.title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
-        for mark in self._orphaned_marks:
-            yield f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output, because no row has it"
+            result = self._result(row)
+            if entry := self._entry(row, result, about_work[key.work], digest_now, without_errors):
+                (marked if result.has_mark else unmarked)[entry].append(one_line(result.title))
+        yield from _with_titles(unmarked)
+        problem = _ANONYMOUS if self._is_anonymous else self.gradebook and self.gradebook.problem
+        yield from filter(None, (self._roster and self._roster.encoding_doubt(), problem, *about_class))
+        yield from _with_titles(marked)
+        for label, mark in self.orphans.items():
+            cause = (
+                f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output, because no row has it"
+            )
+            yield f"{cause}; correct the class list, or remove it with {_forget(label)}"
 
-    def _about_work(self) -> defaultdict[str, list[str]]:
-        """Describe the work that is superseded or gone, by the id of the work that counts."""
-        names, found = self.record.names(), defaultdict(list)
+    def _entry(
+        self,
+        row: _Row,
+        result: SubmissionResult,
+        about_work: Sequence[str],
+        digest_now: Callable[[RecordedSubmission], str],
+        without_errors: bool,
+    ) -> str:
+        """Say what the teacher should check about a row, and what can be done about it. Return "" if nothing."""
+        work, mark, student = self._work(row), row.hand_mark, row.student
+        replacement = unchanged = ""
+        if self.gradebook and student:
+            replacement, unchanged = self.gradebook.replaced.get(student, ""), self.gradebook.unchanged.get(student, "")
+        reasons, doubts = [replacement, *about_work], []
+        if mark:
+            has_changed = mark.subject.digest != (digest_now(work) if work else "")
+            reasons += self._about_hand_mark(mark, replace(result, hand_mark=None), has_changed)
+        if not mark or mark.subject.digest != (work.digest if work else ""):  # A hand mark settles the doubts.
+            doubts += self._concerns(row, result, without_errors, bool(unchanged))
+        if student and result.cases and _is_unfinished(student):
+            doubts.append(f"it was graded, but its status in Moodle is {student.status[0]!r}")
+        reasons += doubts
+        if row.why_unmatched and not without_errors:
+            reasons.append(row.why_unmatched + "; correct the list, or --forget it" * bool(self.record.id))
+        if work and len(cells := self._spellings[row.work_index]) > 1:
+            cause = f"{listed(sorted(cells))} in the class list were taken for one team's submission"
+            reasons.append(f"{cause}; if so, spell them alike")
+        if not (any(reasons) and unchanged.startswith(NO_ANSWER)):
+            reasons.append(unchanged)
+        if not (text := printable("; ".join(filter(None, dict.fromkeys(reasons))), _MAX_ENTRY_LENGTH)):
+            return ""
+        if mark:
+            text += "; to remove the hand mark, empty its score"
+        elif self.record.id and (doubts or not result.has_mark):
+            remedy = "grade it again" if work else "correct the class list, grade the student's work,"
+            text = f"{text.removesuffix('.')}; to change its mark, {remedy} or type a score into the CSV"
+        if unchanged and result.has_mark:
+            text += "; if the cell is wrong, correct it on the platform"
+        return text + " (gradebook unchanged)" * bool(unchanged)
+
+    def _about_work(
+        self, digest_now: Callable[[RecordedSubmission], str]
+    ) -> tuple[defaultdict[str, list[str]], list[str]]:
+        """Describe the work that is superseded or gone, by the id of the work that counts, or for many at once."""
+        names, found, shared = self.record.names(), defaultdict(list), []
+        since = {work.id: work.since for work in self.works}
+        gone = defaultdict(list)
         for work in self.record.works:
-            name, counts = names[work.id], self._superseded.get(work.id, work.id)
-            if counts != work.id:
-                found[counts].append(f"{names[counts]} counts instead of {name}, which was first given earlier")
+            if counts := self._superseded.get(work.id):
+                old, new = names[work.id], names[counts]
+                has_changed = work.changed >= since[counts] or (not work.is_gone and digest_now(work) != work.digest)
+                found[counts].append(
+                    f"{new} counts instead of {old}, which was first given earlier{' but has changed' * has_changed}; "
+                    f"to choose, stop giving one of them, and remove it with {_forget(new)} or {_forget(old)}"
+                )
             if work.time != self.record.time and work.is_gone:
-                cases = work.judged.case_results(self.cases) if work.judged else ()
+                gone["" if work.source.is_whole else f" in {os.path.relpath(work.source.path)}"].append(work)
+        for download, works in gone.items():
+            if len(works) >= _MANY:
+                remedy = f"put them back, or remove them with {_forget(*(names[work.id] for work in works))}"
+                shared.append(
+                    f"the files of {len(works)} submissions{download} are gone, but their marks stay; {remedy}"
+                )
+                continue
+            for work in works:
+                name, cases = names[work.id], work.judged.case_results(self.cases) if work.judged else ()
                 result = SubmissionResult(name, cases, possible=total_points(self.cases), is_empty=work.result.has_mark)
-                remedy = f"--forget {shlex.quote(name)} removes it"
-                found[counts].append(f"the files of {name} are gone, but it stays with {result.outcome} ({remedy})")
-        return found
+                found[self._superseded.get(work.id, work.id)].append(
+                    f"the files of {name} are gone, but it stays with {result.outcome} ({_forget(name)} removes it)"
+                )
+        return found, shared
 
-    def _concerns(self, row: _Row, result: SubmissionResult, without_errors: bool) -> list[str]:
-        """List the doubts about a row's work."""
+    def _concerns(self, row: _Row, result: SubmissionResult, without_errors: bool, is_unchanged: bool) -> list[str]:
+        """List the doubts about a row's work. *is_unchanged* refers to its cell in the gradebook."""
         found = self._found(row)
-        if result.is_empty and not row.hand_mark and not row.why_unchanged:
+        if result.is_empty and not row.hand_mark and not is_unchanged:
             return [f"{found.problem}, so the mark is 0", *found.concerns]
         is_reported = without_errors and found.fault is not Fault.REVIEW and self._is_due(row) and not result.is_kept
         is_explained = is_reported or (self._is_anonymous and row.student) or found.problem.startswith(NO_ANSWER)
@@ -295,6 +364,25 @@ def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:
         if problem and fault in (Fault.SUBMISSION, Fault.SETUP)
     ]
     return list(dict.fromkeys(errors))
+
+
+def _with_titles(entries: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Yield each entry once per title, or only once if many share it."""
+    for entry, titles in entries.items():
+        if len(titles) < _MANY:
+            yield from (f"{title}: {entry}" for title in titles)
+        else:
+            yield f"{len(titles)} students: {entry.removesuffix('.')}. They are {'; '.join(titles)}"
+
+
+def _by_label(marks: Sequence[HandMark], submissions: Iterable[str]) -> dict[str, HandMark]:
+    """Label hand marks with their students' names, or with their keys where a name would be ambiguous."""
+    counts = Counter([*submissions, "", *(mark.subject.name for mark in marks)])
+    return {mark.subject.name if counts[mark.subject.name] == 1 else mark.subject.student: mark for mark in marks}
+
+
+def _forget(*names: str) -> str:
+    return shlex.join(["--forget", *names])
 
 
 def _may_have_work(student: Student) -> bool:

@@ -1,8 +1,7 @@
 """Writes the results of a run, unless that would destroy something.
 
-A class's output may replace only an unedited one of ours. Each of those ends in a stamp that says what it was made
-from. If that is a record, only a run whose record lists the file may replace it. Otherwise any run may that has the
-work of at least as many students. The CSV file and the upload have no stamp, and always have a record.
+A class's output may replace only an unedited one of ours. If that was made from a record, only a run with the same
+record may replace it. Otherwise any run may that has the work of at least as many students.
 """
 
 import os
@@ -12,7 +11,6 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from base.system.display import counted
 from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
@@ -21,10 +19,10 @@ from tools.grading.results.csv_edits import read_marks_table
 from tools.grading.results.feedback import render_pages
 from tools.grading.results.marksheet import Marksheet
 from tools.grading.results.record import ClassRecord, SuiteStamp, WrittenFile
-from tools.grading.results.record_file import has_content, save_record
+from tools.grading.results.record_file import has_content, record_path, save_record
 from tools.grading.results.record_version_1 import records_of, remove_copies
 from tools.grading.results.reporters import made_unique, render
-from tools.grading.results.stamps import FROM_RECORD, read_stamp, stamped
+from tools.grading.results.stamps import Stamp, read_stamp, stamped
 
 
 @dataclass(frozen=True)
@@ -52,6 +50,20 @@ class GradeOutputs:
     def csv(self) -> Path | None:
         """The real path of the CSV file, if the run has a record."""
         return self.real_paths.get("csv") if self.is_class else None
+
+    def made_from(self, record: ClassRecord) -> tuple[WrittenFile, ...]:
+        """Find the outputs of a record that are left: those that it lists, and this run's that have its stamp."""
+        rows = {file.path.name: file.row for file in record.outputs}  # Their folder may have been renamed.
+        pages = self.real_paths["feedback"].glob("*.html") if self.pages else ()
+        named = [*self._planned_files(), *(WrittenFile(page, "feedback", rows.get(page.name)) for page in pages)]
+        listed = {file.path for file in record.outputs}
+
+        def is_ours(path: Path) -> bool:
+            stamp = read_stamp(path)
+            return stamp.record == record.id if stamp and stamp != Stamp() else path in listed
+
+        files = {file.path: file for file in (*named, *record.outputs)}
+        return tuple(file for path, file in files.items() if has_content(path) and is_ours(path))
 
     def planned_pages(self, sheet: Marksheet) -> dict[int, WrittenFile]:
         """Return the pages to write, by their row: those of the work that was given, and those that are there.
@@ -91,7 +103,7 @@ class GradeOutputs:
             if file.form == "gradebook" and self.roster and file.path.samefile(self.roster):
                 continue
             if file.path in edited:
-                reason = "it is not an unchanged output, and marks can only be changed in the file of --csv"
+                reason = "it is not an unchanged output, or was renamed, and marks can only be changed with --csv"
                 found[file.path] = f"{self.shown(file)}: {reason}; move it away"
             elif file.path not in known and (reason := self._why_irreplaceable(file, sheet)):
                 advice = "name the --csv FILE that has these marks" if self.is_class else "only --csv updates those"
@@ -101,18 +113,18 @@ class GradeOutputs:
     def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet) -> str:
         """Check a file that the run's record, if there is one, doesn't list."""
         stamp = read_stamp(file.path)
-        if stamp and stamp["students"]:
-            is_larger = int(stamp["students"]) > _students_in(file, sheet)
+        if stamp and stamp.students is not None:
+            is_larger = stamp.students > _students_in(file, sheet)
             return "it has the marks of students whose work this run doesn't have" * is_larger
+        if stamp == Stamp() and self.csv:
+            return "it has the marks of a class, and this record doesn't list it under this path"
         if stamp or records_of(file.output):
             return f"it has the marks of a class, from {'another' if self.csv else 'a'} record"
         if self.is_class:
             return "it has no record of marks to restore it from"
         return "it has the marks of a class" * (file.form == "csv" and _has_several_students(file.path))
 
-    def write_files(
-        self, sheet: Marksheet, upload: str, refused: Collection[Path], progress: Callable[[str], None]
-    ) -> list[str]:
+    def write_files(self, sheet: Marksheet, refused: Collection[Path], progress: Callable[[str], None]) -> list[str]:
         """Write the record, and every file and page that isn't *refused*. Return the errors.
 
         Whenever this is killed, the stored record fits the files. It is saved first with what they hold now and will
@@ -121,50 +133,59 @@ class GradeOutputs:
         errors = attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
         has_folder = self.pages and not errors
         pages = self.planned_pages(sheet) if has_folder else {}
-        files = [file for file in self._planned_files() if file.path not in refused]
-        record, tables = sheet.record, (sheet.table(),)
-        during = record.with_outputs(file for file in (*files, *pages.values()) if file.path not in refused)
-        errors += attempt(
-            remove_copies, [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
-        )
-        if failure := self._save(replace(during, tables=record.tables + tables)):
+        files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
+        record = sheet.record.with_outputs(file for file in (*files, *pages.values()) if file.path not in refused)
+        deleted = [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
+        errors += attempt(remove_copies, deleted)
+        if failure := self._save(replace(record, tables=(*record.tables, sheet.table())), sheet):
+            sheet.gradebook = None
             return errors + failure
-        for file in files:
-            failure = self._write(file.form, sheet, upload)
-            errors += failure
-            during = replace(during, tables=tables) if file.form == "csv" and not failure else during
+        if self.csv and self.csv not in refused and not (failure := self._write("csv", sheet)):
+            record = replace(record, tables=(sheet.table(),))
+        else:
+            sheet.gradebook = None  # The CSV file may have hand marks that the upload would lack.
+        errors += failure + [error for file in files for error in self._write(file.form, sheet)]
         if has_folder:
-            errors += self._remove_obsolete_pages(record, pages.values())
+            errors += self._remove_obsolete_pages(sheet.record, pages.values())
             errors += self._write_pages(
                 sheet, {at: one for at, one in pages.items() if one.path not in refused}, progress
             )
-        return errors + self._save(during)
+        return errors + self._save(record, sheet)
 
-    def write_streams(self, sheet: Marksheet, upload: str) -> list[str]:
+    def write_streams(self, sheet: Marksheet) -> list[str]:
         """Write the other outputs, which may block for ever. Return the errors."""
-        forms = [form for form in self.files if form not in self.real_paths]
-        return [error for form in forms for error in self._write(form, sheet, upload)]
+        return [error for form in self.files if form not in self.real_paths for error in self._write(form, sheet)]
 
-    def _save(self, record: ClassRecord) -> list[str]:
-        return attempt(save_record, record, self.csv) if self.csv else []
+    def _save(self, record: ClassRecord, sheet: Marksheet) -> list[str]:
+        entered = sheet.gradebook.entered if sheet.gradebook else record.entered
+        return attempt(save_record, replace(record, entered=entered), self.csv) if self.csv else []
 
-    def _write(self, form: str, sheet: Marksheet, upload: str) -> list[str]:
+    def _write(self, form: str, sheet: Marksheet) -> list[str]:
         path = self.files[form]
-        if form == "gradebook":
-            text = upload
-        else:
+        if form != "gradebook":
             problems = [*self.problems, *sheet.problems()]
-            text = render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest)
+            return self._write_text(
+                form, render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest), sheet
+            )
+        if not sheet.gradebook:
+            return [f"{path}: it was not written, because {self.files['csv']} wasn't"]
+        if errors := self._write_text(form, sheet.gradebook.to_text(), sheet):
+            sheet.gradebook = None
+        return errors
+
+    def _write_text(self, form: str, text: str, sheet: Marksheet) -> list[str]:
+        path = self.files[form]
         if path == "-":
             return attempt(print, text, end="", flush=True)
         if self.is_class and form in self.real_paths and form != "csv":
             return self._write_own(WrittenFile(self.real_paths[form], form), text, sheet)
-        return attempt(write_file, path, text.encode(), append=form == "summary")
+        is_restored = form == "csv" and sheet.record.outputs and not os.path.exists(path)  # It was deleted.
+        like = record_path(self.real_paths[form]) if is_restored else None
+        return attempt(write_file, path, text.encode(), append=form == "summary", like=like)
 
     def _write_own(self, file: WrittenFile, text: str, sheet: Marksheet) -> list[str]:
-        students = _students_in(file, sheet)
-        origin = FROM_RECORD if self.csv else f"the work of {counted(students, 'student')}"
-        return attempt(write_own, file.path, (stamped(file.form, text, origin) if self.is_class else text).encode())
+        stamp = Stamp(sheet.record.id, _students_in(file, sheet))
+        return attempt(write_own, file.path, (stamped(file.form, text, stamp) if self.is_class else text).encode())
 
     def _remove_obsolete_pages(self, record: ClassRecord, pages: Collection[WrittenFile]) -> list[str]:
         """Delete the unedited pages of rows that are gone, or have another title now."""

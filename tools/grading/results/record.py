@@ -23,10 +23,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system.text import to_text
-from control.output_paths import OutputError
 from tools.grading.intake.archives import stem
 from tools.grading.intake.downloads import names_of
-from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.platforms import Platform
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
@@ -121,20 +119,19 @@ class ClassRecord:
     outputs: tuple[WrittenFile, ...] = ()
     """The other outputs."""
     entered: dict[str, EnteredGrade] = field(default_factory=dict)
+    id: str = ""
+    """What the stamps of its outputs name. It is empty for a run without a CSV file, which stores nothing."""
 
     def names(self) -> dict[str, str]:
         """Return the name of each submission, by its id."""
         return _names(self.works)
 
-    def work_named(self, name: str) -> RecordedSubmission:
-        """Find the submission that `--forget` means by a name or a path. Raises OutputError."""
+    def work_named(self, name: str) -> RecordedSubmission | None:
+        """Find the submission that `--forget` means by a name or a path."""
         names, path = self.names(), Path(os.path.abspath(name))
         found = [work for work in self.works if names[work.id] == name]
         found += [work for work in self.works if work.source.path == path and work.source.is_whole]
-        if not found:
-            known = abbreviate([*names.values()]) or "none"
-            raise OutputError(f"--forget: the record has no submission {name!r}; it has {known}")
-        return found[0]
+        return next(iter(found), None)
 
     def with_outputs(self, files: Iterable[WrittenFile]) -> ClassRecord:
         """Add outputs, or replace those with the same paths."""

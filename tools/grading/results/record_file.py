@@ -7,10 +7,8 @@ The file is a JSON object with `version`, the `folder` in which it was written, 
 import fcntl
 import json
 import os
-import shutil
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
 from pathlib import Path
 
 from base.system.output_file import write_file
@@ -19,7 +17,8 @@ from tools.grading.results.record import ClassRecord
 from tools.grading.results.record_version_1 import convert
 from tools.grading.results.typed_json import from_json, to_json
 
-VERSION = 2
+VERSION = 3
+"""Version 2, of release 0.10.0, only lacks `ClassRecord.id` and `RecordedSubmission.changed`."""
 
 START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
 
@@ -73,7 +72,7 @@ def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> 
             raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
         if data["version"] == 1:
             data = convert(data, file, csv)
-        if data["version"] != VERSION or not {"time", "works", "hand_marks", "tables"} <= data.keys():
+        if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
             raise ValueError
         folders = dict.fromkeys([file.parent, Path(data["folder"])])
         records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
@@ -87,23 +86,17 @@ def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> 
         return (record.suite.folder == tests) + len(recorded & {path.parent for path in given})
 
     record = max(records, key=matches)
-    outputs = dict.fromkeys(record.outputs + records[0].outputs)  # Each output may have moved with the record.
-    return replace(record, outputs=tuple(output for output in outputs if has_content(output.path)))
+    return record.with_outputs(records[0].outputs)  # Each output may have moved with the record.
 
 
 def damaged(file: Path) -> OutputError:
     """Return the error for a record that makes no sense."""
-    return OutputError(f"{os.path.relpath(file)}: the record of marks is damaged; restore it, or {START_AFRESH}")
+    return OutputError(
+        f"{os.path.relpath(file)}: the record of marks is damaged; restore it, or delete it, {START_AFRESH}"
+    )
 
 
 def save_record(record: ClassRecord, csv: Path) -> None:
-    """Write the record of a CSV file, with that file's group and permissions. Raises OSError."""
-    path = record_path(csv)
-    with suppress(OSError):  # if there is no CSV file yet, or the record is another user's until it is replaced
-        group = csv.stat().st_gid
-        path.touch(0o600)
-        path.chmod(0o600)
-        os.chown(path, -1, group)  # If we aren't in that group, the record stays private.
-        shutil.copystat(csv, path)
-    data = {"version": VERSION, "folder": str(path.parent), **to_json(record, path.parent)}
-    write_file(path, json.dumps(data).encode() + b"\n")
+    """Write the record of a CSV file, with that file's permissions. Raises OSError."""
+    data = {"version": VERSION, "folder": str(csv.parent), **to_json(record, csv.parent)}
+    write_file(record_path(csv), json.dumps(data).encode() + b"\n", like=csv if csv.exists() else None)

@@ -15,7 +15,7 @@ from base.system.files import exists
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
 from tools.grading.results.record import ClassRecord, RowKey
-from tools.grading.results.stamps import FROM_RECORD, read_stamp, stamped
+from tools.grading.results.stamps import Stamp, read_stamp, stamped
 
 
 def records_of(output: Path) -> list[Path]:
@@ -38,7 +38,7 @@ def replace_copies_by_stamps(record: ClassRecord, csv: Path) -> None:
         return
     for path, form, _ in record.outputs:
         if exists(path) and not read_stamp(path) and not users_files([path]):
-            write_own(path, stamped(form, path.read_bytes().decode(), FROM_RECORD).encode())
+            write_own(path, stamped(form, path.read_bytes().decode(), Stamp(record.id)).encode())
     for copy in copies:
         copy.unlink()
 

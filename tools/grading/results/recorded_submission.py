@@ -116,6 +116,8 @@ class RecordedSubmission:
     """The `ClassRecord.time` of the last run that was given it."""
     since: int = 0
     """When it was first given."""
+    changed: int = 0
+    """When it was last given with other files than before."""
     result: RecordedResult = UNFINISHED
     kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
@@ -160,7 +162,9 @@ class RecordedSubmission:
             aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
             source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
         since = earlier.since if is_unchanged or self.address == earlier.address else self.since
-        work = replace(self, source=source, id=earlier.id, since=since)
+        work = replace(
+            self, source=source, id=earlier.id, since=since, changed=earlier.changed if is_unchanged else self.time
+        )
         if is_unchanged and self.result == UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
         return work.keeping(earlier)

@@ -3,13 +3,29 @@
 import re
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
-FROM_RECORD = "a record of marks"
-_STAMP = re.compile(rf"made.from\W+({FROM_RECORD}|the work of (?P<students>\d+) students?)\W+\Z".encode())
+from base.system.display import counted
+
+_STAMP = re.compile(rb"made.from\W+(a record of marks( \((?P<id>\w+))?|the work of (?P<students>\d+) students?)\W+\Z")
 
 
-def stamped(form: str, text: str, origin: str) -> str:
+class Stamp(NamedTuple):
+    """What an output was made from. A record of release 0.10.0 had no id, so its stamps have neither field."""
+
+    record: str = ""
+    """The `ClassRecord.id`."""
+    students: int | None = None
+    """Without a record: how many students' work it has."""
+
+
+def stamped(form: str, text: str, stamp: Stamp) -> str:
     """Add a stamp to the text of an output."""
+    origin = (
+        f"a record of marks ({stamp.record})"
+        if stamp.record
+        else f"the work of {counted(stamp.students or 0, 'student')}"
+    )
     if form == "json":
         return text.removesuffix("\n}\n") + f',\n "made_from": "{origin}"\n}}\n'
     if form == "tap":
@@ -17,9 +33,10 @@ def stamped(form: str, text: str, origin: str) -> str:
     return text if form == "gradebook" else f"{text}<!-- made from {origin} -->\n"
 
 
-def read_stamp(path: Path) -> re.Match[bytes] | None:
+def read_stamp(path: Path) -> Stamp | None:
     """Return a file's stamp, if it has one."""
     with suppress(OSError), path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - 100))
-        return _STAMP.search(file.read())
+        if found := _STAMP.search(file.read()):
+            return Stamp((found["id"] or b"").decode(), int(found["students"]) if found["students"] else None)
     return None

@@ -6,6 +6,7 @@ from pathlib import Path
 import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in, zipped
+from support.record_runs import by_title
 
 from tools.grading.intake.roster import RosterError, read_roster
 from tools.grading.results.gradebook import Gradebook
@@ -47,7 +48,7 @@ def test_canvas_round_trip(tests: Path) -> None:
     uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
     written, stdout = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
     assert "scaled from 1 to 20 points" in stdout
-    assert "  Excused, Eve: it was graded, but the cell is EX (gradebook unchanged)\n" in stdout
+    assert "  Excused, Eve: it was graded, but the cell is EX; if the cell is wrong, correct it" in stdout
     assert written == CANVAS.format(correct="20.00", missing="")
 
 
@@ -134,7 +135,8 @@ def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str
     options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--column", "71", "--quiet"]
     done = grade(tests, "--submissions", tmp_path / file, "--csv", tmp_path / "marks.csv", *options)
     assert done.returncode == 0
-    assert f"\n  Lee, Ann: {'nothing was handed in' if missing else 'no submission was found'}" in done.stderr
+    entry = by_title(done.stderr.splitlines())["Lee, Ann"]
+    assert entry.startswith("nothing was handed in" if missing else "no submission was found")
     written = (tmp_path / "out.csv").read_text()
     assert f"alee,A,,{missing},\n" in written and "gus,A,,12.00,\n" in written
 
@@ -202,10 +204,10 @@ def test_moodle_status(tests: Path) -> None:
     results, _, attention = stdout.partition("Needs your attention:\n")
     assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
     assert [line.split()[0] for line in attention.splitlines()] == [
-        "Draft:",
         "Lost:",
         "Reopened:",
         "Extended:",
+        "Draft:",
         "Absent:",
     ]
 

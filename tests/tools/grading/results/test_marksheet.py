@@ -9,6 +9,7 @@ from random import Random
 import chardet  # noqa: F401 (the grader needs it for class lists)
 import pytest
 from support.cases import case
+from support.record_runs import by_title
 
 from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.roster import read_roster
@@ -106,8 +107,8 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     sheet.fill_in(gradebook)
     students = [result for result in sheet.results() if result.login]
     (folder / "upload.csv").write_text(gradebook.to_text())
-    unchanged = [line for line in sheet.attention(lambda work: work.digest) if line.endswith("(gradebook unchanged)")]
-    listed = {one.id: any(line.startswith(f"{one.title}: ") for line in unchanged) for one in students}
+    entries = by_title(sheet.attention(lambda work: work.digest))
+    listed = {one.id: entries.get(one.title, "").endswith("(gradebook unchanged)") for one in students}
     return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
 
 

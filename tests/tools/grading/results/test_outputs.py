@@ -142,7 +142,7 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     )
     assert "the files of notes are gone, but it stays with 1 of 1" in without_class("in/ann", "in/bob.py").stdout
     assert marks("csv") == {"ann": 0.5, "bob": 1, "cy": 1, "notes": 1}
-    for name, cause in (("nodes", "has no submission 'nodes'"), ("ann", "is also given")):
+    for name, cause in (("nodes", "no submission or former student 'nodes'"), ("ann", "is also given")):
         assert cause in without_class("in/ann", "--forget", name).stderr
     assert grade(course / "tests", "--csv", "out/csv", "--forget", "notes", "in/cy.py").returncode == 0
     assert marks("csv") == {"ann": 0.5, "bob": 1}
@@ -269,7 +269,7 @@ SPOILT = [
     ("json", "1.0", "0.5", "not an unchanged output"),
     ("gradebook", "bob,1.00,", "bob,,1.00", "not an unchanged output"),
     ("feedback/Bob.html", "</h1>", "</h1>Well done", "not an unchanged output"),
-    (".csv.record", '"version": 2', '"version": 3', "from a newer release"),
+    (".csv.record", '"version": 3', '"version": 4', "from a newer release"),
     (".csv.record", '"gained": 1', '"gained": "1"', "is damaged"),
     (".csv.record", "}\n", "", "is damaged"),
 ]

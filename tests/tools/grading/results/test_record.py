@@ -3,18 +3,21 @@
 The exceptions are hand marks, kept marks, work whose files are gone and grades that were changed in Canvas, for which
 the test has its own model.
 
-A submission here is the output that its program would print, so no process is needed. test_outputs.py runs programs.
+No process is needed here (support/record_runs.py). test_sequences.py has single histories, and test_outputs.py runs
+programs.
 """
 
 import csv
 import json
 import os
+import re
+import shlex
 import shutil
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import chdir, nullcontext, suppress
-from dataclasses import dataclass, replace
+from contextlib import chdir, suppress
+from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from pathlib import Path
 from threading import Event
@@ -25,29 +28,19 @@ import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
+from support import record_runs
 from support.cases import case
 from support.grades import hand_in
+from support.record_runs import SCORES, SCRIPT, by_title, contents, rows_of
 
 from control.output_paths import OutputError
 from scripts.dev.driver import LIMIT_SECONDS
-from tools.grading.intake.downloads import find_sources
-from tools.grading.intake.roster import normalise, read_roster
-from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.intake.roster import normalise
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import mark
-from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.grading_run import GradingRun
-from tools.grading.results.outputs import GradeOutputs
-from tools.grading.results.record import stamp_of
-from tools.grading.results.record_file import locked
-from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import made_unique
-from tools.grading.results.scoring import CaseResult, result_of
-from tools.grading.running.program import RunResult
 
 IDS = {"ann": 101, "bob": 102, "cy": 103, "dan": 104}
-NAMES = ["Ann Lee", "Ann Lee", "ann lee", "=Zoë", "007"]
-SCORES = {"right": 1.0, "fair": 0.75, "poor": 0.25, "empty": 0.0, "broken": None}
+NAMES = ["Ann Lee", "Ann Lee", "ann lee", "=Zoë", "007", "7", "1.1", "1.10"]
 LAYOUTS = {"flat": "in/{0}/master", "kvs": "in/{0}/kvs/master", "canvas": "in/all/{0}_{1}_9{1}_master"}
 CHOICES = {
     "json": ["data/marks.json", "marks.json"],
@@ -81,57 +74,11 @@ class TypedScore:
     """Whether its row had the student's work."""
 
 
-def judge(submission: Submission, test: Case) -> RecordedResult:
-    """Mark a file that says whose it is and how good. Extra answers cost points, and need no diagram."""
-    owner, quality, _ = (submission.origin / "master").read_text().split()
-    submission, tests = replace(submission, built=owner), []
-    if quality in ("empty", "broken"):
-        submission = replace(submission, problem=quality, fault=Fault.EMPTY if quality == "empty" else Fault.SUBMISSION)
-    else:
-        run = RunResult(b"a:b\n" * int(8 - 4 * SCORES[quality]), b"", "ended")
-        tests = [CaseResult(test, 1, (mark(test, run),), 0)]
-    return result_to_record(submission, result_of(submission, tests, [test]))
-
-
-def run(
-    top: Path,
-    paths: list[Path],
-    test: Case,
-    roster: str,
-    named: Mapping[str, str],
-    finished: int = 99,
-    forget: Sequence[str] = (),
-    meanwhile: Callable[[], object] = lambda: None,
-    on_wait: Callable[[], object] = lambda: pytest.fail("the lock was not released"),
-) -> tuple[str, set[str]]:
-    """Grade as scripts/grade.py does, up to *finished* submissions. Return the teacher's list and who was graded."""
-    top = Path(os.path.relpath(top))
-    students = read_roster(top / roster) if roster else None
-    files = {form: str(top / path) for form, path in named.items() if form != "feedback"}
-    pages = top / named["feedback"] if "feedback" in named else None
-    paths = [Path(os.path.relpath(path)) for path in paths]
-    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), True, None, [])
-    with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
-        grading = GradingRun(outputs, [test], students, paths, forget)
-        sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
-        grading.check(sheet)
-        results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
-        meanwhile()
-        gradebook = Gradebook(students, 1) if "gradebook" in named else None
-        sheet, errors = grading.finish(results, gradebook, False, lambda _: None)
-    assert errors == []
-    return "\n".join(sheet.attention(grading.current_digest)), {result.built for result in results.values()}
-
-
-def contents(top: Path) -> dict[str, bytes]:
-    return {str(path.relative_to(top)): path.read_bytes() for path in top.rglob("*") if path.is_file()}
-
-
-def rows_of(path: Path) -> list[list[str]]:
-    text = path.read_text("utf-8-sig")
-    return [
-        *csv.reader(text.splitlines(), delimiter=text[text.index("submission") + 10] if "submission" in text else ",")
-    ]
+def run(*arguments: Any, **options: Any) -> tuple[list[str], set[str]]:
+    """Grade without errors. Return the teacher's list and who was graded."""
+    outcome = record_runs.run(*arguments, **options)
+    assert outcome.errors == []
+    return outcome.attention, outcome.graded
 
 
 class Semester(RuleBasedStateMachine):
@@ -163,9 +110,7 @@ class Semester(RuleBasedStateMachine):
         shutil.rmtree(self.root)
 
     def new_test(self) -> Case:
-        return case(
-            b"joinServer %d\njoinServer 0\njoinClient 999 0\nput 999 a b" % next(self.numbers) + b"\nget 999 a" * 4
-        )
+        return case(b"joinServer %d\n" % next(self.numbers) + SCRIPT)
 
     @initialize(
         layout=st.sampled_from(sorted(LAYOUTS)),
@@ -234,7 +179,7 @@ class Semester(RuleBasedStateMachine):
     @precondition(lambda self: self.shown)
     @rule(row=st.integers(0, 7), score=st.sampled_from([None, 0.125, 0.625]), delimiter=st.sampled_from(",;\t"))
     def mark_by_hand(self, row: int, score: float | None, delimiter: str) -> None:
-        """Change a score in a spreadsheet, which sorts the rows and respells all numbers."""
+        """Change a score in a spreadsheet, which sorts the rows, drops apostrophes and respells the points."""
         header, *rows = rows_of(self.top / self.csv)
         title = [*self.shown][row % len(self.shown)]
         found = [cells for cells in rows if cells[0].lstrip("'") == title]
@@ -245,7 +190,8 @@ class Semester(RuleBasedStateMachine):
         point = "." if delimiter == "," else ","
         with (self.top / self.csv).open("w", encoding="utf-8", newline="") as file:
             respelled = [
-                [one[0], *(cell.removesuffix(".0").replace(".", point) for cell in one[1:3]), one[3]] for one in rows
+                [one[0].lstrip("'"), *(cell.removesuffix(".0").replace(".", point) for cell in one[1:3]), one[3]]
+                for one in rows
             ]
             csv.writer(file, delimiter=delimiter).writerows([header, *sorted(respelled, reverse=True)])
 
@@ -261,11 +207,12 @@ class Semester(RuleBasedStateMachine):
         text = "".join(",".join([*row[:3], ""]) + "\n" for row in self.open_sheet)
         rows = {row[0].lstrip("'"): [float(cell) if cell else None for cell in row[1:3]] for row in self.open_sheet[1:]}
         del rows["(points)"]
-        if any(
-            title not in self.shown or test not in (None, self.shown[title]["cell"])
+        if stale := [
+            title
             for title, (_, test) in rows.items()
-        ):
-            self.assert_csv_is_refused(text.encode())
+            if title not in self.shown or test not in (None, self.shown[title]["cell"])
+        ]:
+            assert self.assert_csv_is_refused(text.encode()).count("; delete this row") == len(stale)
             return
         changed = {title: score for title, (score, _) in rows.items() if score != self.shown[title]["score"]}
         if all(map(self.may_type, changed)) and len({self.person_in(self.shown[one]) for one in changed}) == len(
@@ -296,6 +243,26 @@ class Semester(RuleBasedStateMachine):
         for name in ("marks.csv", ".marks.csv.record"):
             old.with_name(name).rename((self.top / self.csv).with_name(name))
         self.grade_with_all_outputs(None, "")
+
+    @precondition(lambda self: self.shown and not self.edits and self.has(USUAL["json"]))
+    @rule(**runs)
+    def delete_only_the_csv(self, **options: Any) -> None:
+        if not self.is_edited:
+            (self.top / self.csv).unlink()
+            self.grade(**options)
+
+    @precondition(lambda self: self.shown)
+    @rule(mode=st.sampled_from([0o600, 0o640, 0o664]))
+    def share_the_csv(self, mode: int) -> None:
+        (self.top / self.csv).chmod(mode)
+
+    @precondition(lambda self: self.shown and not self.is_edited and not self.has("data/pages"))
+    @rule(chosen=runs["chosen"], roster=runs["roster"])
+    def rename_the_pages(self, chosen: set[str] | None, roster: str) -> None:
+        (self.top / "pages").rename(self.top / "data/pages")
+        hand_in(self.top, {"pages/notes": ""})
+        self.paged = {("data/pages", person) for _, person in self.paged}
+        self.grade(chosen, roster, USUAL | {"feedback": "data/pages", "tap": ""}, ".")
 
     @rule(delete=st.integers(0, 3))
     def delete_the_outputs(self, delete: int) -> None:
@@ -332,7 +299,7 @@ class Semester(RuleBasedStateMachine):
                 assert self.is_edited and self.judged.keys() - {*given, forget}, error
                 assert contents(self.top) == before
                 return
-        self.update_model(given, graded, forget)
+        self.update_model(given, graded, forget, has_left=bool(roster) and forget not in self.names)
         self.compare(given, roster, named, attention, before)
 
     @rule(chosen=runs["chosen"], roster=runs["roster"])
@@ -388,6 +355,32 @@ class Semester(RuleBasedStateMachine):
         self.update_model([person], graded)
         self.compare([person], roster, named, attention, before)
 
+    @precondition(lambda self: self.shown and not self.is_edited and not self.has_teams)
+    @rule()
+    def save_a_comment_during_a_run(self) -> None:
+        """The CSV file is refused, so the upload stays as it is. The comment is then removed."""
+        path, (roster, named) = self.top / self.csv, self.options("export.csv", USUAL)
+        self.grade_with_all_outputs(None, roster)
+        before, paths = contents(self.top), self.paths(self.top, sorted(self.handed_in))
+        comment = partial(path.write_bytes, before[self.csv] + b"Well done\n")
+        outcome = record_runs.run(
+            self.top, paths, self.test, roster, named | {"gradebook": "new.csv"}, meanwhile=comment
+        )
+        assert outcome.errors and not outcome.sheet.gradebook and not self.has("new.csv")
+        path.write_bytes(before[self.csv])
+
+    @precondition(lambda self: self.shown and not self.is_edited and not self.edits and not self.has_teams)
+    @rule()
+    def forget_former_students(self) -> None:
+        """Follow the advice about each hand mark that has no row."""
+        self.grade_with_all_outputs(None, "class.csv")
+        options = self.top, self.paths(self.top, sorted(self.handed_in)), self.test, *self.options("class.csv", USUAL)
+        entries = [line for line in run(*options)[0] if "is in no output" in line]
+        names = [shlex.split(line.partition("--forget")[2])[0] for line in entries]
+        assert not any("is in no output" in line for line in run(*options, forget=names)[0])
+        used = {self.person_in(row) for row in self.shown.values() if row["by_hand"]}
+        self.by_hand = {person: typed for person, typed in self.by_hand.items() if person in used}
+
     @rule(roster=runs["roster"], writes=st.integers(0, 14))
     def kill_and_repeat(self, roster: str, writes: int) -> None:
         numbers, rename = count(), os.replace
@@ -425,14 +418,16 @@ class Semester(RuleBasedStateMachine):
         row = self.shown[title]
         self.edits[self.person_in(row)] = title, TypedScore(score, bool(row["login"]), bool(row["build"]))
 
-    def update_model(self, given: list[str], graded: set[str], forget: str = "") -> None:
+    def update_model(self, given: list[str], graded: set[str], forget: str = "", has_left: bool = False) -> None:
         self.by_hand |= {person: typed for person, (_, typed) in self.edits.items()}
         self.edits, self.graded_in = {}, self.top
         if forget:
             del self.seen[forget]
             self.judged.pop(forget, None)
             if typed := self.by_hand.get(forget):
-                self.by_hand[forget] = TypedScore(typed.score if typed.has_student else None, True, False)
+                self.by_hand[forget] = TypedScore(
+                    typed.score if typed.has_student and not (has_left and typed.has_work) else None, True, False
+                )
         self.by_hand = {person: typed for person, typed in self.by_hand.items() if typed.score is not None}
         if self.is_edited:
             self.unfinished |= self.judged.keys()
@@ -450,7 +445,7 @@ class Semester(RuleBasedStateMachine):
                 self.judged[person] = SCORES[quality]
 
     def compare(
-        self, given: list[str], roster: str, named: dict[str, str], attention: str, before: dict[str, bytes]
+        self, given: list[str], roster: str, named: dict[str, str], attention: list[str], before: dict[str, bytes]
     ) -> None:
         fresh = hand_in(self.root / "fresh", {self.file_of(person): content for person, content in self.seen.items()})
         lists = {name: (self.top / name).read_bytes() for name in ("class.csv", "export.csv")}
@@ -458,7 +453,15 @@ class Semester(RuleBasedStateMachine):
         run(fresh, self.paths(fresh, sorted(self.seen)), self.test, roster, named)
         ours, theirs = (json.loads((top / named["json"]).read_text())["submissions"] for top in (self.top, fresh))
         assert [one["title"] for one in ours] == [one["title"] for one in theirs]
-        listed = {line.partition(": ")[0]: line for line in attention.splitlines()}
+        listed, scores = by_title(attention), {one["title"]: one["score"] for one in ours}
+        has_mark = [scores.get(title, 0) is not None for title in listed]
+        assert has_mark == sorted(has_mark) and len({*attention}) == len(attention)
+        assert all(
+            re.search("--forget|type a score|empty its score|on the platform|replaced by", line) for line in attention
+        )
+        present = given if self.layout == "canvas" else self.handed_in  # A download replaces the one before.
+        gone = {*self.seen} - {*present}
+        assert sum("are gone, but their marks stay" in line for line in attention) == (len(gone) > 2)
         students, is_ordinary = {one["login"] for one in theirs}, True
         for one, first in zip(ours, theirs, strict=True):
             if (expected := self.exception(first, students)) is None:
@@ -468,18 +471,19 @@ class Semester(RuleBasedStateMachine):
                 is_ordinary = False
             line = listed.get(one["title"], "")
             assert ("its hand mark is" in line) == one["by_hand"]
-            present = given if self.layout == "canvas" else self.handed_in  # A download replaces the one before.
-            assert ("are gone" in line) == bool(first["build"] and first["build"] not in present)
+            assert ("are gone" in line) == (first["build"] in gone and len(gone) <= 2)
             assert line or one["tests"]
         found, wanted = contents(self.top), contents(fresh)
         assert [name for name in found if name.endswith(".record")] == [
             self.csv.replace("marks.csv", ".marks.csv.record")
         ]
+        csv_file = self.top / self.csv
+        assert csv_file.stat().st_mode == csv_file.with_name(".marks.csv.record").stat().st_mode
         files = [path for form, path in named.items() if form in ("csv", "tap")]
         if "feedback" in named:
             files += self.compare_pages(theirs, given, named["feedback"], before)
         for name in wanted.keys() & files if is_ordinary else ():
-            assert found[name] == wanted[name]
+            assert found[name].partition(b"made from")[0] == wanted[name].partition(b"made from")[0]
         rows = rows_of(self.top / self.csv)[2:]
         assert [float(row[1]) if row[1] else None for row in rows] == [one["score"] for one in ours]
         self.shown = {
@@ -565,14 +569,15 @@ class Semester(RuleBasedStateMachine):
     def has(self, name: str) -> bool:
         return (self.top / name).exists()
 
-    def assert_csv_is_refused(self, content: bytes) -> None:
+    def assert_csv_is_refused(self, content: bytes) -> str:
         paths, good = self.paths(self.top, [*self.handed_in]), (self.top / self.csv).read_bytes()
         (self.top / self.csv).write_bytes(content)
         before = contents(self.top)
-        with pytest.raises(OutputError, match="Only scores may be changed"):
+        with pytest.raises(OutputError, match="Only scores may be changed") as refusal:
             run(self.top, paths, self.test, *self.options("", USUAL))
         assert contents(self.top) == before
         (self.top / self.csv).write_bytes(good)
+        return str(refusal.value)
 
 
 @pytest.mark.long
