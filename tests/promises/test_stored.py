@@ -15,7 +15,7 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 | 7d960e3 | everything as release 0.7.23 wrote it                                               |
 
 stored/record-N/ is a course that `daadkvs grade` left with a record of version N. stored/make_records.sh
-describes the courses in stored/record-1-places/.
+describes the courses in stored/record-1-places/. stored/record-2-outputs/ has the stamped outputs of release 0.10.0.
 """
 
 import json
@@ -262,7 +262,7 @@ def test_recorded_batch_stays_discarded(tmp_path: Path, has_record: bool, store:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("version", [1, 2, 3])
 def test_record_of_marks(tmp_path: Path, version: int) -> None:
     """Only Eve's work is left. Bob has a hand mark, Cy a kept one, and Ann's grade was changed in Canvas."""
     course = Path(shutil.copytree(HERE / "stored" / f"record-{version}", tmp_path / "course"))
@@ -350,6 +350,18 @@ def test_record_above_the_tests(courses: Path) -> None:
     os.rename("tests/marks.csv", "marks.csv")
     os.rename(".tests%marks.csv.record", ".marks.csv.record")
     assert (grade_ann("--csv marks.csv").returncode, marks_in("marks.csv")) == (0, {"ann": 4, "bob": 3})
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", ["2-outputs", "3"])
+def test_stamped_outputs_are_recognised(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str) -> None:
+    monkeypatch.chdir(shutil.copytree(HERE / "stored" / f"record-{version}", tmp_path / "course"))
+    os.remove("marks.csv")
+    given = ["--submissions", "eve" if version == "3" else "in/ann", "--tap", "marks.tap"]
+    assert "from a record" in grade(Path("tests").absolute(), *given).stderr
+    for more in ([], ["--json", "marks.json", "--feedback", "pages"]):
+        assert grade(Path("tests").absolute(), *given, "--csv", "marks.csv", *more).returncode == 0
+        assert "\nbob," in Path("marks.csv").read_text()
 
 
 def stored_names(kind: object, path: str = "") -> Iterator[str]:

@@ -47,7 +47,7 @@ class Outcome(NamedTuple):
 
 def judge(submission: Submission, test: Case) -> RecordedResult:
     """Mark a submission on a test like `SCRIPT`. Extra answers cost points, and need no diagram."""
-    file = submission.origin / "master" if submission.origin.is_dir() else submission.origin
+    file = next(submission.origin.glob("*master")) if submission.origin.is_dir() else submission.origin
     owner, quality, *_ = file.read_text().split()
     submission, tests = replace(submission, built=owner), []
     if quality in ("empty", "broken"):

@@ -117,17 +117,6 @@ def without_class(*paths: str) -> subprocess.CompletedProcess[str]:
     return grade(Path("tests").absolute(), "--csv", "out/csv", "--submissions", *paths)
 
 
-def test_later_work_in_another_folder(course: Path) -> None:
-    hand_in(course, {"late/ann.py": CORRECT, "later/ann/master.py": UNJUDGED})
-    run("ann bob cy", ["csv"])
-    assert "counts instead of" in run("late/ann.py", ["csv"]).stdout
-    for names in ("ann", "ann bob cy"):
-        assert run(names, ["csv"]).returncode == 0
-        assert marks("csv") == FIRST | {"=Ann": 1}
-    assert "its earlier mark was kept" in run("later/ann", ["csv"]).stdout
-    assert marks("csv") == FIRST | {"=Ann": 1}
-
-
 def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     hand_in(course / "in", {"anne/master.py": WRONG, "bob/master.py": WRONG, "cy.py": CORRECT, "notes.py": CORRECT})
     without_class("in")  # by mistake
@@ -146,30 +135,6 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
         assert cause in without_class("in/ann", "--forget", name).stderr
     assert grade(course / "tests", "--csv", "out/csv", "--forget", "notes", "in/cy.py").returncode == 0
     assert marks("csv") == {"ann": 0.5, "bob": 1}
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "expected"),
-    [
-        ("ann,Ann,\n,Max,", "ann,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
-        ("ann,Ann,\nann,Max,", "bob,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
-        ("ann,Ann,\n,Max,", "bob,Ann,\nann,Max,", {"Ann": 0.5, "Max": 0}),
-        ("ann,Ann,\n,Max,", "ann,Max,", {"Max": 0}),
-        ("ann,Ann,1", "ann,Max,2", {"Max": 0}),
-        ("ann,Ann,", "ann,Anne,", {"Anne": 0.5}),
-        ("ann,Ann,1\nann,Max,2", "ann,Ann,8\nann,Max,9", {"Ann": 0.5, "Max": 0}),
-        (",Ann,", "bob,Ann,", {"Ann": 0.5}),
-    ],
-    ids=["joined", "left team", "other work", "dropped", "other id", "respelled", "other list", "late"],
-)
-def test_hand_mark_belongs_to_its_student(course: Path, before: str, after: str, expected: dict[str, float]) -> None:
-    hand_in(course, {"export.csv": f"submission,name,id\n{before}\n"})
-    run("ann bob", ["csv"])
-    score("Ann", "0.5")
-    hand_in(course, {"export.csv": f"submission,name,id\n{after}\n"})
-    for _ in range(2):
-        assert "0.5" in run("ann bob", ["csv"]).stdout.partition("Needs your attention")[2]
-        assert marks("csv").items() >= expected.items()
 
 
 def test_rounded_scores_are_not_hand_marks(course: Path) -> None:
@@ -230,6 +195,11 @@ def test_run_without_a_record_loses_no_marks(course: Path, form: str) -> None:
 @pytest.mark.parametrize("csv", [[], ["--csv", "-"], ["--csv", "/dev/null"]])
 def test_gradebook_needs_a_record(course: Path, csv: list[str]) -> None:
     assert "--gradebook needs --csv FILE" in run("ann", ["gradebook"], *csv).stderr
+
+
+def test_unwritten_upload_is_not_announced(course: Path) -> None:
+    done = run("bob", ["csv"], "--gradebook", "/dev/full", "--column", "Store")
+    assert done.returncode == 2 and "has the grades" not in done.stdout and "empty cell" not in done.stdout
 
 
 def test_folder_of_one_student_gets_only_that_page(course: Path) -> None:

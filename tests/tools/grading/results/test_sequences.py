@@ -5,7 +5,8 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +14,12 @@ import pytest
 from support import record_runs
 from support.cases import case
 from support.grades import hand_in, zipped
-from support.record_runs import SCRIPT, Outcome, contents, rows_of
+from support.record_runs import SCRIPT, Outcome, by_title, contents, rows_of
 
 from control.output_paths import OutputError
 from control.own_outputs import write_own
+from tools.grading.intake.roster import Table
+from tools.grading.results.csv_edits import _positions
 
 TEST, EDITED_TEST = case(SCRIPT), case(b"joinServer 1\n" + SCRIPT)
 PATHS = {"csv": "marks.csv", "json": "marks.json", "tap": "marks.tap", "feedback": "pages", "gradebook": "upload.csv"}
@@ -325,3 +328,513 @@ def test_new_work_at_an_old_path_does_not_overtake_later_work() -> None:
     submit("in/ann empty")
     grade("in/ann")
     assert marks() == {"Ann": 0.75}
+
+
+# -- which work is the same as an earlier one ---------------------------------------------------------------
+
+
+def hand_marked() -> list[str]:
+    return [name for name, mark in marks().items() if mark == 0.5]
+
+
+def replace_by(path: str, quality: str) -> Callable[[], object]:
+    return lambda: (shutil.rmtree("in/ann"), submit(f"{path} {quality}"))
+
+
+@pytest.mark.parametrize(
+    ("change", "given", "rows"),
+    [
+        (lambda: os.rename("in/ann", "in/zoe"), "in/zoe", ["*zoe", "bob", "cy"]),
+        (
+            lambda: (os.rename("in/ann", "in/zoe"), edit("right", "fair", Path("in/zoe/master"))),
+            "in/zoe",
+            ["*ann", "bob", "cy", "zoe"],
+        ),
+        (
+            lambda: (shutil.copytree("in/ann", "in/zoe"), shutil.rmtree("in/ann")),
+            "in/zoe",
+            ["*ann", "bob", "cy", "zoe"],
+        ),
+        (lambda: shutil.copytree("in/ann", "new/ann"), "new/ann", ["*in/ann", "bob", "cy", "new/ann"]),
+        (replace_by("new/ann", "right"), "new/ann", ["*ann", "bob", "cy"]),
+        (replace_by("new/ann", "fair"), "new/ann", ["*in/ann", "bob", "cy", "new/ann"]),
+        (replace_by("in/ann.py", "fair"), "in/ann.py", ["*ann", "bob", "cy"]),
+        (replace_by("in/ann.v2", "fair"), "in/ann.v2", ["*ann", "ann.v2", "bob", "cy"]),
+        (
+            lambda: (replace_by("in/ann.py", "fair")(), submit("new/ann right")),
+            "in/ann.py new/ann",
+            ["*ann.py", "bob", "cy", "ann"],
+        ),
+    ],
+    ids=["renamed", "renamed and edited", "other's copy", "copy", "moved", "namesake", "replaced", "other name", "two"],
+)
+def test_work_at_a_new_path(change: Callable[[], object], given: str, rows: list[str]) -> None:
+    """A star marks the row that has the hand mark of in/ann."""
+    grade()
+    score("ann", 0.5)
+    change()
+    grade(given)
+    assert ["*" * (mark == 0.5) + name for name, mark in marks().items()] == rows
+
+
+MOODLE = "_assignsubmission_file_master"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "quality", "is_same"),
+    [
+        ("ann_101_901_master", "anne_101_902_master", "fair", True),
+        ("ann_101_901_master", "ann_102_901_master", "right", False),
+        ("team_1_104_901_master", "crew_1_905_master", "fair", False),
+        ("crew_1_905_master", "team_1_104_901_master", "fair", False),
+        ("ann_101_901_master", f"Ann_101{MOODLE}", "right", False),
+        (f"Ann_101{MOODLE}", f"Anne_101{MOODLE}", "right", True),
+        (f"Ann_101{MOODLE}", f"Team_101{MOODLE}", "fair", False),
+        (f"Red{MOODLE}", f"Blue{MOODLE}", "right", False),
+    ],
+)
+def test_work_in_a_new_download(old: str, new: str, quality: str, is_same: bool) -> None:
+    for name, text in ((old, "work right"), (new, f"work {quality}")):
+        grade(hand_in(Path(f"all-{name == new}"), {name: text}).name)
+    assert len(marks()) == 2 - is_same
+
+
+def test_account_is_not_confused_with_a_path() -> None:
+    download("ann_101 right")
+    grade("all.zip")
+    os.remove("all.zip")
+    hand_in(Path("ann"), {"master": "work right"})
+    submit("all.py right")
+    grade("ann all.py")
+    assert len(marks()) == 3
+
+
+def test_only_a_new_version_at_a_new_path_counts_as_later() -> None:
+    class_list("ann,Ann")
+    submit("late/ann fair")
+    for given in ("in/ann", "late/ann"):
+        grade(given)
+    os.renames("in/ann", "old/ann")
+    grade("old/ann")
+    assert marks() == {"Ann": 0.75}
+    shutil.rmtree("old/ann")
+    submit("old/ann.py poor")
+    grade("old/ann.py")
+    assert marks() == {"Ann": 0.25}
+
+
+def test_two_versions_that_arrive_together_need_a_choice() -> None:
+    class_list("ann,Ann;bob,Bob")
+    submit("late/ann fair")
+    grade("in/bob")
+    entries = grade("in/ann late/ann").attention
+    assert marks()["Ann"] is None and "it is not certain whose submission this is; correct the list" in entries[1]
+    grade("in/ann")
+    assert marks() == {"Ann": 1, "Bob": 0.75}
+
+
+def test_work_that_a_team_still_needs_is_not_superseded() -> None:
+    export_header = "Identifier,Full name,Group,Maximum Grade,Grade"
+    class_list("Participant 1,Ann,cy,1,;Participant 2,Di,cy,1,", export_header)
+    grade("in/cy")
+    grade("in/ann")
+    assert marks() == {"Ann": None, "Di": 0.25, "ann": 1}
+
+
+def test_later_work_inherits_marks() -> None:
+    grade("in/ann in/bob")
+    score("ann", 0.5)
+    class_list("ann,Ann;bob,Bob")
+    submit("late/ann right", "late/bob.py broken")
+    entries = by_title(grade("late/*").attention)
+    assert marks() == {"Ann": 0.5, "Bob": 0.75} and "its earlier mark was kept" in entries["Bob"]
+
+
+def test_order_of_rows() -> None:
+    submit("in/al right", "in/bo right")
+    for given, order in (
+        ("in/ann in/cy", "ann cy"),
+        ("in/bob", "ann bob cy"),
+        ("in/cy in/ann in/bob", "cy ann bob"),
+        ("in/al", "cy ann bob al"),
+    ):
+        grade(given)
+        assert [*marks()] == order.split()
+
+
+def test_late_upload_is_sorted_into_its_download() -> None:
+    for uploads in (["ann_101 right", "cy_103 right"], ["bob_102 right"]):
+        download(*uploads)
+        entries = by_title(grade("all.zip").attention)
+    assert ([*marks()], [*entries]) == (["ann", "bob", "cy"], ["ann", "cy"])
+    assert "it stays with 1 of 1 points (--forget ann removes it)" in entries["ann"]
+    assert "no submission" in refusal("", forget=["all.zip"])
+
+
+@pytest.mark.parametrize(
+    ("quality", "after", "stays"),
+    [("broken", "", False), ("right", "", True), ("right", "edit", True), ("broken", "mark", True)],
+)
+def test_folder_that_was_taken_for_a_submission(quality: str, after: str, stays: bool) -> None:
+    submit(f"in {quality}", "late broken")
+    grade("in late")
+    if after == "mark":
+        score("in", 0.5)
+    if after == "edit":
+        class_list("ann,Ann")
+    grade("in/ann", test=EDITED_TEST if after == "edit" else TEST)
+    assert ("in" in marks(), "late" in marks()) == (stays, True)
+
+
+def test_withdrawn_upload_without_a_mark_stays() -> None:
+    for upload in ("ann_101 broken", "bob_102 right"):
+        download(upload)
+        grade("all.zip")
+    assert marks() == {"ann": None, "bob": 1}
+
+
+def test_stray_file_in_a_download_is_not_gone() -> None:
+    Path("all.zip").write_bytes(
+        zipped({"a_101_901_master": "a right", "b_102_902_master": "b right", "c.py": "c right"})
+    )
+    grade("all.zip")
+    assert grade("in/ann").attention == []
+
+
+def test_class_list_may_name_an_earlier_spelling_of_the_path() -> None:
+    class_list("in/ann,Ann")
+    grade("in/ann")
+    with chdir("in"):
+        record_runs.run(Path(".."), [Path("ann")], TEST, "class.csv", {"csv": "marks.csv"})
+    assert marks() == {"Ann": 1}
+
+
+def test_stopped_run_keeps_results() -> None:
+    grade()
+    submit("in/bob right", "in/di right")
+    entries = by_title(grade(finished=0).attention)
+    assert marks() == FIRST | {"di": None} and [*entries] == ["di", "bob"]
+    submit("in/bob broken", "in/cy empty")
+    entries = by_title(grade().attention)
+    assert marks() == FIRST | {"cy": 0, "di": 1} and entries["cy"].startswith("empty, so the mark is 0")
+    submit("in/cy broken")
+    grade()
+    assert marks()["cy"] is None
+
+
+@pytest.mark.parametrize(
+    ("name", "is_change"),
+    [
+        ("notes", True),
+        ("__pycache__/x", False),
+        ("._master", False),
+        ("page.html", True),
+        ("folder/", False),
+        ("link", True),
+    ],
+)
+def test_what_changes_a_submission(name: str, is_change: bool) -> None:
+    outputs = "csv json=in/ann/marks.json feedback=in/ann"
+    os.symlink("master", "in/ann/link")
+    grade("in/ann", outputs)
+    score("ann", 0.5)
+    if name == "link":
+        os.remove("in/ann/link")
+        os.symlink("other", "in/ann/link")
+    else:
+        hand_in(Path("in/ann", name), {}) if name.endswith("/") else hand_in(Path("in/ann"), {name: ""})
+    for given in ("in/bob", "in/ann"):
+        assert ("its files have changed" in grade(given, outputs).attention[0]) == is_change
+
+
+def test_forget_by_path_and_not_what_is_given() -> None:
+    grade()
+    assert "is also given" in refusal("in/ann", forget=["ann"])
+    grade("in/ann", forget=["in/bob"])
+    assert [*marks()] == ["ann", "cy"]
+
+
+# -- hand marks ---------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "holders"),
+    [
+        ("ann,Ann,;,Max,", "ann,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;ann,Max,", "bob,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;,Max,", "bob,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;,Max,", "ann,Max,", []),
+        ("ann,Ann,1", "ann,Max,2", []),
+        ("ann,Ann,", "ann,Anne,", ["Anne"]),
+        ("ann,Ann,", "ann,Anne,1", ["Anne"]),
+        ("ann,Ann,1", "ann,Anne,", ["Anne"]),
+        ("ann,Ann,", "ann,Anne,;ann,Max,", []),
+        ("ann,Ann,;ann,Max,", "ann,Jo,", []),
+        ("ann,Ann,1;ann,Max,2", "ann,Ann,8;ann,Max,9", ["Ann"]),
+        ("ann,Ann,1", "ann,Ann,8;ann,Ann,9", []),
+        (",Ann,", "bob,Ann,", ["Ann"]),
+        (",Ann,", ",Max,", []),
+        ("ann,Ann,", "bob,Bob,", ["ann"]),
+        ("ann,Ann,", "bob,Ann,;ann,Ann,", ["Ann (ann)"]),
+    ],
+)
+def test_hand_mark_belongs_to_its_student(before: str, after: str, holders: list[str]) -> None:
+    class_list(before)
+    grade("in/ann in/bob")
+    score("Ann", 0.5)
+    class_list(after)
+    for _ in range(2):
+        assert sum("0.5" in entry for entry in grade("in/ann in/bob").attention) == 1
+        assert hand_marked() == holders
+
+
+def test_hand_marks_of_two_owners_of_one_work_are_not_guessed() -> None:
+    for rows, name in (("ann,Ann,1", "Ann"), ("ann,Max,2", "Max")):
+        class_list(rows)
+        grade("in/ann")
+        score(name, 0.5)
+    class_list("ann,Jo,")
+    assert len(grade("in/ann").attention) == 2 and marks() == {"Jo": 1}
+
+
+def test_hand_mark_of_work_passes_to_its_students_and_ends_when_emptied() -> None:
+    grade("in/ann")
+    score("ann", 0.5)
+    class_list("ann,Jo;ann,Max")
+    grade("in/ann")
+    assert hand_marked() == ["Jo", "Max"]
+    score("Jo", "")
+    score("Max", "")
+    class_list("ann,Jo")
+    assert (grade("in/ann").attention, marks()) == ([], {"Jo": 1})
+
+
+def test_entry_of_a_hand_mark() -> None:
+    submit("in/ann broken")
+    grade("in/ann")
+    score("ann", 2)
+    start, end = "ann: its hand mark is 2, and the tests give no mark; ", "; to remove the hand mark, empty its score"
+    assert grade("in/ann").attention == [f"{start}the hand mark is more than the tests' 1 points{end}"]
+    hand_in(Path("in/ann"), {"notes": ""})
+    assert grade("in/ann", test=case(SCRIPT, points=3)).attention == [
+        f"{start}its files have changed since the hand mark; "
+        f"the hand mark was given when the tests were worth 1 points; broken{end}"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("submission;one;score\nbob;x;0,5\n", "in column 2, which was added"),
+        ("score;submission;case;\n0,5;bob;0,75;\n;;;\n", 0.5),
+        ("submission,score,case,problem\nbob,0.754,,anything\n", 0.75),
+        ("submission,score\nbob,0.756\n", 0.756),
+        ("submission,score\nbob,good\n", "not a number"),
+        ("submission,score,case\nbob,0.75,good\n", "case was changed from '0.75' to 'good'"),
+        ("submission,score\n(points),2\n", "score was changed from '1.0' to '2'"),
+        ("submission,score\n(points),\n", 0.75),
+        ("Submission,score\n", "was renamed"),
+        ("submission,points\n", "no longer has the columns"),
+        ("submission,score\nbob,0.5\nbob,0.6\n", "the row 'bob' was added or renamed; delete"),
+    ],
+)
+def test_saved_csv(content: str, expected: str | float) -> None:
+    grade()
+    CSV.write_text(content)
+    if isinstance(expected, str):
+        assert expected in refusal()
+    else:
+        grade()
+        assert marks() == FIRST | {"bob": expected}
+
+
+def test_csv_in_a_code_page() -> None:
+    pytest.importorskip("chardet")
+    class_list("ann,Ян Ли;bob,Ив;cy,Юн")
+    grade()
+    CSV.write_text("submission,score\n?? ??,0.5\n")
+    assert refusal().partition("\n")[0].endswith("was added or renamed; delete this row")
+    CSV.write_bytes(b"submission,score\n??,0.5\n\xa0\n")
+    assert "its name was damaged" in refusal()
+    CSV.write_bytes(b"submission,score\n?? ??,0.5\n\xa0\n")
+    grade()
+    assert hand_marked() == ["Ян Ли"]
+
+
+def test_tests_whose_names_became_the_same_number() -> None:
+    table = Table(CSV, [], 0, ",", b"", "utf-8")
+    assert _positions(["1", "1"], ["01", "1"], table, in_order=True) == [0, 1]
+
+
+# -- other tests, and other records -------------------------------------------------------------------------
+
+
+def test_edited_tests_need_everyone_whose_mark_depends_on_them() -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy;di,Di;,Ed")
+    submit("in/di broken", "in/stray right")
+    grade()
+    score("Cy", 0.5)
+    assert "doesn't grade Bob again" in refusal("in/ann", test=EDITED_TEST)
+    entries = by_title(grade("in/ann in/bob", test=EDITED_TEST).attention)
+    assert "the tests have changed" in entries["stray"] and entries["Di"].startswith("broken")
+
+
+def test_adjustable_settings_are_no_edit() -> None:
+    grade()
+    grade("in/ann", test=case(SCRIPT, timeout=99))
+    assert marks() == FIRST and "the tests have changed" in refusal("in/ann", test=case(SCRIPT, points=2))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        ('"version": 3', '"version": 4', "from a newer release"),
+        ('"version": 3', '"version": 0', "is damaged"),
+        ('"works"', '"other"', "is damaged"),
+        ('"gained": 4', '"gained": "4"', "is damaged"),
+        ('"seconds": 0', '"seconds": "0"', "is damaged"),
+        ('"seconds": 0', '"seconds": false', "is damaged"),
+        ('"time": ', '"time": 0.5, "other": ', "is damaged"),
+        ('"notes": \\[\\]', '"notes": ""', "is damaged"),
+        ('"outputs": \\[\\]', '"outputs": {}', "is damaged"),
+        ('"tests": \\[(.*?"skipped_lines": \\[\\]})', r'"tests": [\1, \1', "is damaged"),
+        ('"tests", "only": \\[\\], "digest": "', '"exam", "only": ["one"], "digest": "0', "suite, exam --only one;"),
+    ],
+)
+def test_unusable_record(old: str, new: str, cause: str) -> None:
+    grade("in/ann")
+    edit(old, new, RECORD)
+    assert cause in refusal()
+
+
+def test_csv_without_a_record_or_in_a_submission_is_refused() -> None:
+    grade(outputs="csv=in/ann/marks.csv", paths="in/bob")
+    assert "would give away hidden tests" in refusal(outputs="csv=in/ann/marks.csv")
+    CSV.write_text("submission,score\n")
+    assert "has no record of marks" in refusal()
+    CSV.write_text("")
+    assert grade().errors == []
+
+
+@pytest.mark.parametrize("moved", ["course", "outputs"])
+def test_moved_record(moved: str, tmp_path: Path) -> None:
+    grade(outputs="csv json")
+    os.mkdir("new")
+    for name in (*(["in"] if moved == "course" else []), CSV, RECORD, "marks.json", ".daadkvs-outputs"):
+        os.rename(name, Path("new", name))
+    with chdir("new" if moved == "course" else "."):
+        prefix = "" if moved == "course" else "new/"
+        assert grade("in/ann", f"csv={prefix}marks.csv json={prefix}marks.json").attention == []
+
+
+# -- outputs ------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("form", ["json", "tap", "feedback"])
+def test_output_without_a_record_is_replaced_only_by_as_much_work(form: str) -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy")
+    for given in ("in/ann", "in/ann in/bob", "in/ann in/bob"):
+        assert grade(given, form).errors == []
+    assert "whose work this run doesn't have" in refusal("in/ann", form)
+    assert grade(outputs=f"csv {form}").errors == []
+
+
+@pytest.mark.parametrize("name", ["marks.json", "upload.csv", "pages/Ann.html"])
+def test_edited_output_is_refused(name: str) -> None:
+    export(ann="")
+    grade("in/ann", "csv json feedback gradebook")
+    Path(name).write_text("notes")
+    assert refusal("in/ann", "csv json feedback gradebook").startswith(f"{name}: it is not an unchanged output")
+
+
+def test_upload_of_another_record_is_refused() -> None:
+    export(ann="")
+    grade("in/ann", "csv gradebook")
+    assert "no record of marks to restore it from" in refusal("in/ann", "csv=other.csv gradebook")
+
+
+def test_which_pages_are_written() -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy;,Di")
+    grade()
+    grade("in/ann", "csv json feedback")
+    grade("in/bob", "csv feedback=other")
+    assert (pages(), pages("other")) == (["Ann"], ["Bob"])
+    grade("in/ann in/bob", "csv feedback")
+    assert pages() == ["Ann", "Bob", "Di"]
+    class_list("ann,Ann;bob,Robert;cy,Cy;,Di;,Ed")
+    edit("<h1>", "<h1>Good. ", Path("pages/Bob.html"))
+    grade("in/ann", "csv feedback")
+    assert pages() == ["Ann", "Bob", "Di", "Robert"] and pages("other") == ["Bob"] and Path("marks.json").exists()
+
+
+def test_page_follows_a_renamed_student_without_work() -> None:
+    for rows, given in (("ann,Ann,1;bob,Bob,2;,Di,3", "in/ann in/bob"), ("ann,Ann,1;bob,Bob,2;,Diana,3", "in/ann")):
+        class_list(rows)
+        grade(given, "csv feedback")
+    assert pages() == ["Ann", "Bob", "Diana"]
+
+
+def test_page_that_is_edited_or_blocked_during_a_run_costs_only_itself() -> None:
+    page = Path("pages/ann.html")
+    grade("in/ann", "csv feedback")
+    errors = grade(
+        outputs="csv feedback", meanwhile=lambda: (page.write_text("notes"), os.mkfifo("pages/bob.html"))
+    ).errors
+    assert (len(errors), page.read_text(), pages(), marks()) == (2, "notes", ["ann", "bob", "cy"], FIRST)
+    assert len(grade(outputs="csv feedback=other", meanwhile=Path("other").touch).errors) == 1
+
+
+# -- the gradebook ------------------------------------------------------------------------------------------
+
+
+def upload(paths: str = "in/*", **cells: str) -> tuple[list[str], dict[str, str]]:
+    export(**cells)
+    entries = by_title(grade(paths, "csv gradebook").attention)
+    return uploaded(), entries
+
+
+def test_grade_that_was_changed_on_the_platform_stays_until_the_mark_changes() -> None:
+    cells, entries = upload("in/bob", bob="10")
+    assert cells == ["75.00"] and entries == {"Bob": "the gradebook had 10, which was replaced by 75.00"}
+    assert upload("in/bob", bob="10")[0] == ["75.00"]  # It wasn't uploaded.
+    assert upload("in/bob", bob="75") == (["75.00"], {})
+    for cell, shown in (("10", "10"), ("", "nothing")):
+        cells, entries = upload("in/bob", bob=cell)
+        assert cells == [cell] and entries["Bob"].startswith(f"its grade was changed to {shown} after")
+    assert entries["Bob"].endswith("correct it on the platform (gradebook unchanged)")
+    score("Bob", 1.5)
+    assert upload("", bob="20")[0] == ["150.00"]
+
+
+def test_old_mark_replaces_no_grade() -> None:
+    grade()
+    score("cy", 0.5)
+    grade()
+    cells, entries = upload("in/ann", ann="10", bob="10", cy="10")
+    assert cells == ["100.00", "10", "10"] and "may be newer" in entries["Bob"]
+    assert upload("in/ann", ann="100", bob="", cy="50")[0] == ["100.00", "75.00", "50.00"]
+
+
+def test_cells_of_students_without_a_mark_or_work() -> None:
+    submit("in/ann broken")
+    cells, entries = upload("in/ann in/bob", ann="", bob="EX", cy="EX", di="10", ed="0", flo="", gus="")
+    assert cells == ["", "EX", "EX", "10", "0", "0.00", "0.00"]
+    assert (
+        entries["Ann"]
+        == "broken; to change its mark, grade it again or type a score into the CSV (gradebook unchanged)"
+    )
+    assert [entries[name].partition(";")[0] for name in ("Bob", "Cy", "Di")] == [
+        "it was graded, but the cell is EX",
+        "nothing was handed in, but the cell is EX",
+        "nothing was handed in, but the cell is 10",
+    ]
+    score("Di", 0.5)
+    assert upload("in/ann", ann="", bob="", di="10")[0] == ["", "75.00", "50.00"]
+
+
+def test_export_that_is_filled_in_place() -> None:
+    for _ in range(2):  # The first upload never reaches the platform.
+        export(bob="10")
+        for _ in range(2):
+            grade("in/bob", "csv gradebook=class.csv")
+        assert uploaded(Path("class.csv")) == ["75.00"]
