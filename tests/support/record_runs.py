@@ -1,6 +1,6 @@
 """Takes a class through the steps of scripts/grade.py without starting a process.
 
-A submission's file `master` says whose it is, how good it is (one of `SCORES`), and anything else that sets it apart.
+A submission's file `master` says whose it is, how good it is (see `judge`), and anything else that sets it apart.
 """
 
 import csv
@@ -33,6 +33,7 @@ from tools.grading.running.program import RunResult
 
 SCRIPT = b"joinServer 0\njoinClient 999 0\nput 999 a b" + b"\nget 999 a" * 4
 SCORES = {"right": 1.0, "fair": 0.75, "poor": 0.25, "empty": 0.0, "broken": None}
+_FAULTS = {"empty": Fault.EMPTY, "broken": Fault.SUBMISSION, "unclear": Fault.REVIEW, "unlucky": Fault.SETUP}
 
 
 class Outcome(NamedTuple):
@@ -42,6 +43,8 @@ class Outcome(NamedTuple):
     errors: list[str]
     graded: set[str]
     """The owners of the work that was graded."""
+    printed: list[str]
+    """The titles of the rows, if the results arrive in reverse."""
     sheet: Marksheet
 
 
@@ -50,8 +53,10 @@ def judge(submission: Submission, test: Case) -> RecordedResult:
     file = next(submission.origin.glob("*master")) if submission.origin.is_dir() else submission.origin
     owner, quality, *_ = file.read_text().split()
     submission, tests = replace(submission, built=owner), []
-    if quality in ("empty", "broken"):
-        submission = replace(submission, problem=quality, fault=Fault.EMPTY if quality == "empty" else Fault.SUBMISSION)
+    if quality in _FAULTS:
+        submission = replace(submission, problem=quality, fault=_FAULTS[quality])
+    elif quality == "silent":
+        tests = [CaseResult(test, 1, (mark(test, RunResult(b"", b"", "ended", 1)),), 0, has_answers=False)]
     else:
         run = RunResult(b"a:b\n" * int(8 - 4 * SCORES[quality]), b"", "ended")
         tests = [CaseResult(test, 1, (mark(test, run),), 0)]
@@ -82,13 +87,14 @@ def run(
         sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
         grading.check(sheet)
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
+        printed = [result.title for result in sheet.fill(reversed(results.items()))]
         meanwhile()
         gradebook = Gradebook(students, 1) if "gradebook" in named else None
         is_own_upload = bool(students) and not users_files([students.path.resolve()])
         sheet, errors = grading.finish(results, gradebook, is_own_upload, lambda _: None)
     errors += outputs.write_streams(sheet)
     attention = [*sheet.attention(grading.current_digest, without_errors)]
-    return Outcome(attention, errors, {result.built for result in results.values()}, sheet)
+    return Outcome(attention, errors, {result.built for result in results.values()}, printed, sheet)
 
 
 def contents(top: Path) -> dict[str, bytes]:

@@ -9,7 +9,7 @@ for a hand mark. Correcting its other cells would hide that, so the advice is al
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -122,19 +122,18 @@ def _positions(found: Sequence[str], written: Sequence[str], table: Table, in_or
     """
     positions: dict[int, int] = {}
     for spell in (str.strip, _as_text, _as_number, *([] if _is_unicode(table) else [_in_ascii])):
-        candidates = _unmatched(written, {*positions.values()}, spell)
-        for spelling, indexes in _unmatched(found, positions, spell).items():
+        candidates = _indexes(map(spell, written))
+        for spelling, indexes in _indexes(map(spell, found)).items():
             matches = candidates[spelling]
             if len(indexes) <= len(matches) and (in_order or len({written[at] for at in matches}) == 1):
-                positions.update(zip(indexes, matches, strict=False))
+                positions = dict(zip(indexes, matches, strict=False)) | positions
     return [*map(positions.get, range(len(found)))]
 
 
-def _unmatched(titles: Sequence[str], matched: Container[int], spell: Callable[[str], str]) -> dict[str, list[int]]:
+def _indexes(titles: Iterable[str]) -> dict[str, list[int]]:
     indexes = defaultdict(list)
     for at, title in enumerate(titles):
-        if at not in matched:
-            indexes[spell(title)].append(at)
+        indexes[title].append(at)
     return indexes
 
 

@@ -113,7 +113,7 @@ class Gradebook:
         if obstacle := self._obstacle(student):
             return obstacle
         grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
-        if score <= self._points or self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
+        if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
             grade = min(grade, self.maximum)
         key, old, new = f"{self._assignment}/{student.id}", self._plain(cell), _spelled(grade)
         last = self.entered.get(key)

@@ -83,7 +83,7 @@ class GradingRun:
 
     def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found."""
-        return [work.source for work in self._stored.works if work not in self._forgotten]
+        return [work.source for work in self._stored.works]
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
@@ -152,7 +152,7 @@ class GradingRun:
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
-        is_readable = work.time != self._time and not work.source.account and os.path.exists(work.source.path)
+        is_readable = not work.source.account and os.path.exists(work.source.path)
         return digest_of(work.source.path, self._result_paths) if is_readable else work.digest
 
     def _edited(self) -> ClassRecord:

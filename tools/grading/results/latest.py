@@ -27,7 +27,7 @@ def latest_works(
     Only a class list can tell that from a namesake's. Also map the id of the work that is left out to its successor's.
     """
     ages = [(work.since, work.time) for work in works]  # Of two that arrived together, the teacher can choose one.
-    if not roster or len(set(ages)) < 2:
+    if not roster:
         return [*works], {}
     short = [  # without the folders and suffixes that only set the versions apart
         replace(one, name=names_of([work.source])[0]) if one.name.endswith(work.source.path.name) else one

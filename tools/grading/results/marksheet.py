@@ -251,13 +251,12 @@ class Marksheet:
         if work and len(cells := self._spellings[row.work_index]) > 1:
             cause = f"{listed(sorted(cells))} in the class list were taken for one team's submission"
             reasons.append(f"{cause}; if so, spell them alike")
-        if not (any(reasons) and unchanged.startswith(NO_ANSWER)):
+        if not unchanged.startswith(NO_ANSWER):  # The doubts have that, with more details.
             reasons.append(unchanged)
-        if not (text := printable("; ".join(filter(None, dict.fromkeys(reasons))), _MAX_ENTRY_LENGTH)):
-            return ""
+        text = printable("; ".join(filter(None, dict.fromkeys(reasons))), _MAX_ENTRY_LENGTH)
         if mark:
             text += "; to remove the hand mark, empty its score"
-        elif self.record.id and (doubts or not result.has_mark):
+        elif self.record.id and doubts:
             remedy = "grade it again" if work else "correct the class list, grade the student's work,"
             text = f"{text.removesuffix('.')}; to change its mark, {remedy} or type a score into the CSV"
         if unchanged and result.has_mark:
@@ -274,7 +273,7 @@ class Marksheet:
         for work in self.record.works:
             if counts := self._superseded.get(work.id):
                 old, new = names[work.id], names[counts]
-                has_changed = work.changed >= since[counts] or (not work.is_gone and digest_now(work) != work.digest)
+                has_changed = work.changed >= since[counts] or digest_now(work) != work.digest
                 found[counts].append(
                     f"{new} counts instead of {old}, which was first given earlier{' but has changed' * has_changed}; "
                     f"to choose, stop giving one of them, and remove it with {_forget(new)} or {_forget(old)}"

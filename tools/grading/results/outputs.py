@@ -73,7 +73,7 @@ class GradeOutputs:
         if not (folder := self.real_paths.get("feedback")):
             return {}
         earlier = [file.row for file in sheet.record.outputs if file.row and file.output == folder]
-        works = {sheet.works[index].id for index in sheet.due()} | {row.work for row in earlier if row.work}
+        works = {sheet.works[index].id for index in sheet.due()} | {row.work for row in earlier}
         students = {row.student for row in earlier if row.student}
         adds_absent = len(sheet.due()) > 1
         # The pages may be copied to a file system that ignores letter case.
@@ -132,9 +132,9 @@ class GradeOutputs:
         """
         errors = attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
         has_folder = self.pages and not errors
-        pages = self.planned_pages(sheet) if has_folder else {}
+        pages = self.planned_pages(sheet)
         files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
-        record = sheet.record.with_outputs(file for file in (*files, *pages.values()) if file.path not in refused)
+        record = sheet.record.with_outputs([*files, *(page for page in pages.values() if page.path not in refused)])
         deleted = [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
         errors += attempt(remove_copies, deleted)
         if failure := self._save(replace(record, tables=(*record.tables, sheet.table())), sheet):
@@ -220,7 +220,7 @@ def is_file_path(path: str | None) -> bool:
 
 def is_left(output: Path) -> bool:
     """Check whether a result file or a feedback folder has any content."""
-    return any(output.glob("*.html")) if os.path.isdir(output) else has_content(output)
+    return has_content(output) or any(output.glob("*.html"))
 
 
 def _students_in(file: WrittenFile, sheet: Marksheet) -> int:

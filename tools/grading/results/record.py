@@ -135,7 +135,7 @@ class ClassRecord:
 
     def with_outputs(self, files: Iterable[WrittenFile]) -> ClassRecord:
         """Add outputs, or replace those with the same paths."""
-        by_path = {file.path: file for file in (*self.outputs, *files) if file.form != "csv"}
+        by_path = {file.path: file for file in (*self.outputs, *files)}
         return replace(self, outputs=tuple(by_path.values()))
 
     def with_suite(self, suite: SuiteStamp) -> ClassRecord:

@@ -1,5 +1,6 @@
 """What the teacher is told about marks that may mislead."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -7,7 +8,7 @@ from support import cases
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import mark
+from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.attention import concerns, doubt
 from tools.grading.results.scoring import CaseResult, has_answers
@@ -178,3 +179,36 @@ def test_missing_package_may_be_the_fault_of_the_setup() -> None:
     first_answer = cases.CORRECT.splitlines(keepends=True)[0]
     _, found = assess(RunResult(first_answer, b"ModuleNotFoundError: No module named 'grpc'\n", "ended"))
     assert any(one.startswith("the setup may be at fault.") and "grpc" in one for one in found)
+
+
+def with_marks(*marks: Mark, has_answers: bool = True) -> CaseResult:
+    return CaseResult(cases.case(), 1, marks, 0, has_answers)
+
+
+RIGHT, HALF, NONE = Mark(True, 2, 2), Mark(False, 1, 2), Mark(False, 0, 2)
+
+
+@pytest.mark.parametrize(("marked", "is_doubtful"), [(RIGHT, False), (HALF, False), (NONE, True)])
+def test_guessed_program_needs_a_right_answer(marked: Mark, is_doubtful: bool) -> None:
+    assert bool(doubt(Submission("ann", guess="a.py was used."), [with_marks(marked)])) == is_doubtful
+    assert len([*concerns(Submission("ann", guess="a.py was used."), [with_marks(marked)])]) == is_doubtful
+
+
+def test_silent_program_is_listed_with_its_first_error_and_the_guess() -> None:
+    tests = [with_marks(NONE._replace(notes=notes), has_answers=False) for notes in ((), ("It crashed.",))]
+    submission = Submission("ann", guess="a.py was used.")
+    reason, guess = concerns(submission, tests)
+    assert reason == doubt(submission, tests) == "it answered no get. It crashed." and guess.endswith("a.py was used.")
+
+
+def test_concern_of_any_run_is_listed() -> None:
+    test = with_marks(RIGHT, HALF._replace(environment_cause="A port is taken.", suggested_pattern="(.*)=(.*)"))
+    setup, form = concerns(Submission("ann"), [test] * 4)
+    assert setup.endswith("A port is taken.") and "in 4 tests" in form and "(.*)=(.*)" in form
+
+
+@pytest.mark.parametrize(("marked", "is_listed"), [(RIGHT, True), (NONE, False), (RIGHT._replace(forked=True), False)])
+def test_points_without_another_process(marked: Mark, is_listed: bool) -> None:
+    submission = Submission("ann")
+    submission = replace(submission, rules=replace(submission.rules, separate_processes=True))
+    assert len([*concerns(submission, [with_marks(marked)])]) == is_listed

@@ -104,6 +104,21 @@ def test_upload_has_the_form_that_canvas_reads(tmp_path: Path) -> None:
     assert entered(tmp_path, export) == (f"{header}Ann,1,5.00,,\n", [""])
 
 
+@pytest.mark.parametrize(
+    ("export", "score", "grade"),
+    [
+        ("Identifier,Maximum grade,Grade\nParticipant 1,5,\n", 2, "5.0"),
+        ("Student,ID,Quiz (6),Store (7)\nPoints Possible,,1,5\nAnn,1,,\n", 2, "10.00"),
+        ("Identifier,Maximum grade,Grade\nParticipant 1,0.666,\n", 1, "0.666"),
+    ],
+)
+def test_only_canvas_takes_extra_credit(tmp_path: Path, export: str, score: float, grade: str) -> None:
+    roster = read_roster(hand_in(tmp_path, {"in.csv": export}) / "in.csv")
+    gradebook = Gradebook(roster, 1, "store")
+    gradebook.enter(*roster.students(), score)
+    assert [*gradebook.filled.values()] == [grade] and "worth 0 points" in Gradebook(roster, 0, "store").problem
+
+
 def test_locked_moodle_grade(tmp_path: Path) -> None:
     export = "Identifier,Grade,Maximum grade,Grade can be changed\nParticipant 1,{},5,Yes\nParticipant 2,3,5,No\n"
     upload, reasons = entered(tmp_path, export.format(""))

@@ -7,6 +7,7 @@ import shlex
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import chdir
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,11 @@ from support.record_runs import SCRIPT, Outcome, by_title, contents, rows_of
 from control.output_paths import OutputError
 from control.own_outputs import write_own
 from tools.grading.intake.roster import Table
+from tools.grading.intake.submissions import Fault
 from tools.grading.results.csv_edits import _positions
+from tools.grading.results.marksheet import errors_of
+from tools.grading.results.record import stamp_of
+from tools.grading.running.grader_failures import BUG
 
 TEST, EDITED_TEST = case(SCRIPT), case(b"joinServer 1\n" + SCRIPT)
 PATHS = {"csv": "marks.csv", "json": "marks.json", "tap": "marks.tap", "feedback": "pages", "gradebook": "upload.csv"}
@@ -147,7 +152,7 @@ def test_unwritten_upload_is_not_announced(accident: Any) -> None:
     export(ann="50", bob="", cy="")
     outcome = grade(outputs="csv gradebook", meanwhile=accident)
     assert (len(outcome.errors), outcome.sheet.gradebook, outcome.attention) == (1, None, [])
-    assert json.loads(RECORD.read_text())["entered"] == {}
+    assert "upload.csv: " in outcome.errors[0] and json.loads(RECORD.read_text())["entered"] == {}
 
 
 # -- which record counts ------------------------------------------------------------------------------------
@@ -328,6 +333,95 @@ def test_new_work_at_an_old_path_does_not_overtake_later_work() -> None:
     submit("in/ann empty")
     grade("in/ann")
     assert marks() == {"Ann": 0.75}
+
+
+def test_rows_are_printed_in_order_and_only_those_of_this_run() -> None:
+    class_list("ann,Ann;,Di;bob,Bob;cy,Cy")
+    grade()
+    outcome = grade("in/ann in/cy")
+    assert outcome.printed == [one.title for one in outcome.sheet.results(only_due=True)] == ["Ann", "Di", "Cy"]
+    assert grade("in/ann in/cy", finished=0).printed == []
+
+
+def test_reported_errors_are_not_listed_again() -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy;di,Di;,Ed")
+    submit("in/bob broken", "in/cy unclear", "in/di broken", "in/stray right")
+    grade("in/ann in/di")
+    submit("in/ann broken")
+    outcome = grade("in/ann in/bob in/cy in/stray", without_errors=True)
+    entries = by_title(outcome.attention)
+    assert {title: entry.partition(";")[0] for title, entry in entries.items() if title != "Ed"} == {
+        "Cy": "unclear",
+        "Di": "broken",
+        "Ann": "broken",
+    }
+    assert outcome.sheet.problems() == ["ann: broken", "bob: broken", "di: broken"]
+
+
+def test_failure_of_the_machine_is_reported_once() -> None:
+    problems = [(name, problem, Fault.SETUP) for problem in ("no space", BUG, "") for name in "ab"]
+    assert errors_of(problems) == ["no space", f"a: {BUG}", f"b: {BUG}"]
+
+
+def test_missing_answer_is_explained_once() -> None:
+    export(ann="")
+    submit("in/ann silent")
+    (entry,) = grade("in/ann", "csv gradebook").attention
+    assert entry.count("it answered no get") == 1
+
+
+def test_team_with_two_spellings() -> None:
+    class_list("ann,Ann;ANN,Jo;x,Max;y,Sam")
+    entries = by_title(grade("in/ann").attention)
+    assert [title for title, entry in entries.items() if "spell them alike" in entry] == ["Ann", "Jo"]
+
+
+def test_namesakes_and_accounts_are_labelled() -> None:
+    class_list("ann,Jo,1,jo;bob,Jo,2,;cy,Jo,,;,Jo,,", "submission,name,id,login")
+    download("dan_104 right")
+    results = grade("in/* all.zip").sheet.results()
+    assert [(one.title, one.id) for one in results] == [
+        ("Jo (jo)", "1"),
+        ("Jo (2)", "2"),
+        ("Jo (cy)", ""),
+        ("Jo (row 5)", ""),
+        ("all", "104"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_canvas", "causes"),
+    [
+        ("ann_101_901_master", True, ["Bob: no submission was found; in a group assignment"]),
+        ("ann_101_901_master", False, ["Bob: nothing was handed in"]),
+        ("anon_aB3dE_901_master", True, ["The download comes from Canvas's anonymous grading", "anon: broken"]),
+        ("anon_aB3dE_901_master", False, ["Ann: no work was found", "Bob: no work was found", "anon: broken"]),
+    ],
+)
+def test_students_who_are_missing_from_a_canvas_download(name: str, is_canvas: bool, causes: list[str]) -> None:
+    export(ann="", bob="") if is_canvas else class_list("ann,Ann;bob,Bob")
+    hand_in(Path("all"), {name: "work broken" if name.startswith("anon") else "work right"})
+    entries = sorted(grade("all", "csv gradebook" if is_canvas else "csv").attention)
+    assert [entry[: len(cause)] for entry, cause in zip(entries, causes, strict=True)] == causes
+    assert any("matches no row" in entry for entry in entries) == (len(causes) == 3)
+
+
+def test_status_in_moodle() -> None:
+    statuses = {
+        "Ann": "Submitted for grading - 2 hours late",
+        "Bob": "Draft",
+        "Di": "Draft - 1 hour late",
+        "Ed": "No submission - Extension granted until: 1 May",
+        "Flo": "No submission",
+    }
+    rows = (f"Participant {number},{name},{status},1," for number, (name, status) in enumerate(statuses.items()))
+    class_list(";".join(rows), "Identifier,Full name,Status,Maximum Grade,Grade")
+    hand_in(Path("all"), {f"Ann_0{MOODLE}": "ann right", f"Bob_1{MOODLE}": "bob right"})
+    outcome = grade("all")
+    notes = [("Moodle marked it as 2 hours late.",), ("Its status in Moodle is 'Draft'.",), (), (), ()]
+    assert ([one.notes for one in outcome.sheet.results()], [*marks().values()]) == (notes, [1, 1, None, None, 0])
+    assert [title for title, entry in by_title(outcome.attention).items() if "it was graded" in entry] == ["Bob"]
+    assert "status in Moodle" in grade("all in/cy").attention[0]
 
 
 # -- which work is the same as an earlier one ---------------------------------------------------------------
@@ -554,6 +648,53 @@ def test_forget_by_path_and_not_what_is_given() -> None:
     assert [*marks()] == ["ann", "cy"]
 
 
+def test_work_that_vanishes_during_its_run_is_not_listed() -> None:
+    """Nor is the program of --master, which has no path."""
+    assert grade(meanwhile=lambda: shutil.rmtree("in")).attention == []
+
+
+def test_forgotten_work_without_a_student_leaves_no_hand_mark() -> None:
+    grade()
+    score("ann", 0.5)
+    assert grade("in/bob", forget=["ann"]).attention == []
+    assert refusal("in/bob", forget=["ann"]).endswith("it has bob and cy")
+
+
+def test_upload_that_is_given_alone_is_read_like_the_others() -> None:
+    """A file id that is repeated in the class isn't from Canvas."""
+    for name in ("ann", "bob"):
+        hand_in(Path("all"), {f"hw_1_2025_{name}.py": f"{name} right"})
+    grade("all/*")
+    grade("all/hw_1_2025_ann.py")
+    assert [*marks()] == ["hw_1_2025_ann", "hw_1_2025_bob"]
+
+
+def test_later_work_in_a_folder_that_is_named_like_all_others() -> None:
+    submit("in/ann/kvs right", "in/bob/kvs right", "late/ann/kvs fair")
+    class_list("ann,Ann;bob,Bob")
+    grade("in/*/kvs")
+    grade("in/ann/kvs")
+    assert marks() == {"Ann": 1, "Bob": 1}
+
+
+def test_superseded_result_returns_when_its_successor_is_forgotten() -> None:
+    class_list("ann,Ann;bob,Bob")
+    submit("late/ann fair")
+    for given in ("in/ann", "late/ann"):
+        grade(given)
+    assert "the run was stopped" in grade("in/bob", forget=["late/ann"], finished=0).attention[0]
+    assert marks() == {"Ann": 1, "Bob": None}
+
+
+@pytest.mark.parametrize("given", ["all.zip", "in/ann"])
+def test_files_that_cannot_be_read_have_not_changed(given: str) -> None:
+    download("ann_101 right")
+    grade(given)
+    score("ann", 0.5)
+    shutil.rmtree("in/ann")
+    assert "have changed" not in grade("in/bob").attention[0]
+
+
 # -- hand marks ---------------------------------------------------------------------------------------------
 
 
@@ -575,6 +716,7 @@ def test_forget_by_path_and_not_what_is_given() -> None:
         (",Ann,", "bob,Ann,", ["Ann"]),
         (",Ann,", ",Max,", []),
         ("ann,Ann,", "bob,Bob,", ["ann"]),
+        ("ann,Ann,", "ann,Ann,;bob,Ann,", ["Ann (ann)"]),
         ("ann,Ann,", "bob,Ann,;ann,Ann,", ["Ann (ann)"]),
     ],
 )
@@ -607,6 +749,29 @@ def test_hand_mark_of_work_passes_to_its_students_and_ends_when_emptied() -> Non
     score("Max", "")
     class_list("ann,Jo")
     assert (grade("in/ann").attention, marks()) == ([], {"Jo": 1})
+
+
+def test_hand_marks_wait_for_the_class_list_to_return() -> None:
+    class_list("ann,Ann;bob,Bob")
+    grade()
+    score("Ann", 0.5)
+    score("Bob", 0.5)
+    os.remove("class.csv")
+    grade()
+    assert hand_marked() == ["ann", "bob"]
+    class_list("cy,Ann;ann,Max")
+    grade()
+    assert hand_marked() == ["Ann", "bob"]
+
+
+def test_hand_mark_is_neither_kept_nor_zero() -> None:
+    grade()
+    score("ann", 0.5)
+    score("bob", 0.5)
+    submit("in/ann broken", "in/bob empty")
+    outcome = grade()
+    assert not outcome.sheet.results()[0].is_kept
+    assert not re.search("so the mark is 0|more than", " ".join(outcome.attention))
 
 
 def test_entry_of_a_hand_mark() -> None:
@@ -664,6 +829,7 @@ def test_csv_in_a_code_page() -> None:
 def test_tests_whose_names_became_the_same_number() -> None:
     table = Table(CSV, [], 0, ",", b"", "utf-8")
     assert _positions(["1", "1"], ["01", "1"], table, in_order=True) == [0, 1]
+    assert _positions(["?"], ["я"], table) == [None]
 
 
 # -- other tests, and other records -------------------------------------------------------------------------
@@ -677,6 +843,11 @@ def test_edited_tests_need_everyone_whose_mark_depends_on_them() -> None:
     assert "doesn't grade Bob again" in refusal("in/ann", test=EDITED_TEST)
     entries = by_title(grade("in/ann in/bob", test=EDITED_TEST).attention)
     assert "the tests have changed" in entries["stray"] and entries["Di"].startswith("broken")
+
+
+def test_digest_of_a_suite_is_that_of_earlier_releases() -> None:
+    assert stamp_of(Path(), [], [TEST]).digest == "45142896c4b65997"
+    assert stamp_of(Path(), [], [replace(TEST, expected_output=b"a:b")]).digest != stamp_of(Path(), [], [TEST]).digest
 
 
 def test_adjustable_settings_are_no_edit() -> None:
@@ -747,10 +918,22 @@ def test_edited_output_is_refused(name: str) -> None:
     assert refusal("in/ann", "csv json feedback gradebook").startswith(f"{name}: it is not an unchanged output")
 
 
+def test_page_without_a_record_counts_only_its_own_student() -> None:
+    grade(outputs="feedback")
+    assert grade("in/ann", "feedback").errors == []
+
+
 def test_upload_of_another_record_is_refused() -> None:
     export(ann="")
     grade("in/ann", "csv gradebook")
     assert "no record of marks to restore it from" in refusal("in/ann", "csv=other.csv gradebook")
+
+
+def test_summary_and_streams_are_no_outputs_of_the_record(capsys: pytest.CaptureFixture[str]) -> None:
+    for _ in range(2):
+        assert grade("in/ann", "csv json tap=- summary=summary.md").errors == []
+    assert capsys.readouterr().out.count("TAP version") == Path("summary.md").read_text().count("## ann") == 2
+    assert json.loads(RECORD.read_text())["outputs"] == [{"path": "marks.json", "form": "json"}]
 
 
 def test_which_pages_are_written() -> None:
@@ -775,12 +958,13 @@ def test_page_follows_a_renamed_student_without_work() -> None:
 
 
 def test_page_that_is_edited_or_blocked_during_a_run_costs_only_itself() -> None:
-    page = Path("pages/ann.html")
+    page = Path("pages/cy.html")
     grade("in/ann", "csv feedback")
     errors = grade(
         outputs="csv feedback", meanwhile=lambda: (page.write_text("notes"), os.mkfifo("pages/bob.html"))
     ).errors
     assert (len(errors), page.read_text(), pages(), marks()) == (2, "notes", ["ann", "bob", "cy"], FIRST)
+    assert "cy.html" not in RECORD.read_text()
     assert len(grade(outputs="csv feedback=other", meanwhile=Path("other").touch).errors) == 1
 
 
@@ -838,3 +1022,43 @@ def test_export_that_is_filled_in_place() -> None:
         for _ in range(2):
             grade("in/bob", "csv gradebook=class.csv")
         assert uploaded(Path("class.csv")) == ["75.00"]
+
+
+def test_export_in_place_does_not_show_that_a_grade_has_arrived() -> None:
+    export(bob="10")
+    grade("in/bob", "csv gradebook=class.csv")
+    grade("in/bob", "csv gradebook=class.csv")
+    assert upload("in/bob", bob="75")[0] == ["75.00"]
+    assert upload("in/bob", bob="10")[0] == ["10"]
+
+
+def test_grade_that_was_there_before_the_mark_does_not_show_that_it_has_arrived() -> None:
+    upload("in/bob", bob="25")
+    submit("in/bob poor")
+    upload("in/bob", bob="25")
+    assert upload("in/bob", bob="75")[0] == ["25.00"]  # The first upload has arrived late.
+
+
+def test_each_assignment_has_its_own_grades() -> None:
+    upload("in/bob", bob="")
+    class_list("Points Possible,,,100;Bob,102,bob,10", "Student,ID,SIS Login ID,Resit (8)")
+    gradebook = grade("in/bob", "csv gradebook").sheet.gradebook
+    assert uploaded() == ["75.00"] and gradebook.is_changed and not gradebook.filled
+    export(bob="75.00")
+    assert not grade("in/bob", "csv gradebook").sheet.gradebook.is_changed
+    export(bob="")
+    submit("in/bob right")
+    assert [*grade("in/bob", "csv gradebook").sheet.gradebook.filled.values()] == ["100.00"]
+
+
+@pytest.mark.parametrize(
+    ("rows", "cause"),
+    [
+        ("", "it has no Points Possible"),
+        ("Points Possible,,,5;Points Possible,,,6;", "its Points Possible is '5' and '6'"),
+    ],
+)
+def test_no_grade_without_a_scale(rows: str, cause: str) -> None:
+    class_list(f"{rows}Ann,101,ann,", "Student,ID,SIS Login ID,Store (7)")
+    (entry,) = grade("in/ann", "csv gradebook").attention
+    assert cause in entry and UPLOAD.read_text().endswith("ann,\n")
