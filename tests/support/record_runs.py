@@ -56,7 +56,8 @@ def judge(submission: Submission, test: Case) -> RecordedResult:
     if quality in _FAULTS:
         submission = replace(submission, problem=quality, fault=_FAULTS[quality])
     elif quality == "silent":
-        tests = [CaseResult(test, 1, (mark(test, RunResult(b"", b"", "ended", 1)),), 0, has_answers=False)]
+        error = f'Traceback (most recent call last):\n  File "{owner}.py", line 1, in <module>\nImportError: grpc\n'
+        tests = [CaseResult(test, 1, (mark(test, RunResult(b"", error.encode(), "ended", 1)),), 0, has_answers=False)]
     else:
         run = RunResult(b"a:b\n" * int(8 - 4 * SCORES[quality]), b"", "ended")
         tests = [CaseResult(test, 1, (mark(test, run),), 0)]

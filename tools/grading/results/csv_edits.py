@@ -9,7 +9,7 @@ for a hand mark. Correcting its other cells would hide that, so the advice is al
 import os
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -121,7 +121,8 @@ def _positions(found: Sequence[str], written: Sequence[str], table: Table, in_or
     The closest spelling is tried first. Titles that it confuses, such as 1.1 and 1.10, match only *in_order*.
     """
     positions: dict[int, int] = {}
-    for spell in (str.strip, _as_text, _as_number, *([] if _is_unicode(table) else [_in_ascii])):
+    spellings: list[Callable[[str], str]] = [str.strip, _as_text, _as_number]
+    for spell in spellings if _is_unicode(table) else [*spellings, _in_ascii]:
         candidates = _indexes(map(spell, written))
         for spelling, indexes in _indexes(map(spell, found)).items():
             matches = candidates[spelling]

@@ -1,9 +1,10 @@
 """Names and matches all work in a record, and gives each row its mark. Also collects what the teacher should check."""
 
 import os
+import re
 import shlex
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from base.system.display import listed, printable
@@ -31,6 +32,7 @@ _MANY = 3
 """So many rows with the same cause share an entry."""
 
 _MAX_ENTRY_LENGTH = 1000
+_PLACE_OF_ERROR = re.compile(r'; File "[^"]*", line \d+')
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
@@ -209,20 +211,19 @@ class Marksheet:
         *without_errors* leaves out this run's errors and `unmatched` submissions, for a caller that has reported those.
         """
         about_work, about_class = self._about_work(digest_now)
-        unmarked, marked = defaultdict(list), defaultdict(list)  # the titles of each entry
+        unmarked: list[tuple[str, str]] = []
+        marked: list[tuple[str, str]] = []
         for row, key in zip(self._rows, self.keys, strict=True):
             result = self._result(row)
             if entry := self._entry(row, result, about_work[key.work], digest_now, without_errors):
-                (marked if result.has_mark else unmarked)[entry].append(one_line(result.title))
-        yield from _with_titles(unmarked)
+                (marked if result.has_mark else unmarked).append((one_line(result.title), entry))
+        yield from _merged(unmarked)
         problem = _ANONYMOUS if self._is_anonymous else self.gradebook and self.gradebook.problem
         yield from filter(None, (self._roster and self._roster.encoding_doubt(), problem, *about_class))
-        yield from _with_titles(marked)
+        yield from _merged(marked)
         for label, mark in self.orphans.items():
-            cause = (
-                f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output, because no row has it"
-            )
-            yield f"{cause}; correct the class list, or remove it with {_forget(label)}"
+            cause = f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output"
+            yield f"{cause}, because no row has it; correct the class list, or remove it with {_forget(label)}"
 
     def _entry(
         self,
@@ -282,10 +283,9 @@ class Marksheet:
                 gone["" if work.source.is_whole else f" in {os.path.relpath(work.source.path)}"].append(work)
         for download, works in gone.items():
             if len(works) >= _MANY:
-                remedy = f"put them back, or remove them with {_forget(*(names[work.id] for work in works))}"
-                shared.append(
-                    f"the files of {len(works)} submissions{download} are gone, but their marks stay; {remedy}"
-                )
+                cause = f"the files of {len(works)} submissions{download} are gone, but their marks stay"
+                command = _forget(*(names[work.id] for work in works))
+                shared.append(f"{cause}; put them back, or remove them with {command}")
                 continue
             for work in works:
                 name, cases = names[work.id], work.judged.case_results(self.cases) if work.judged else ()
@@ -365,13 +365,16 @@ def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:
     return list(dict.fromkeys(errors))
 
 
-def _with_titles(entries: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Yield each entry once per title, or only once if many share it."""
-    for entry, titles in entries.items():
-        if len(titles) < _MANY:
-            yield from (f"{title}: {entry}" for title in titles)
+def _merged(entries: Iterable[tuple[str, str]]) -> Iterator[str]:
+    """Yield a line for each title and its entry, or one for many with the same cause, such as a missing package."""
+    by_cause = defaultdict(list)
+    for title, entry in entries:
+        by_cause[_PLACE_OF_ERROR.sub("", entry)].append((title, entry))
+    for cause, same in by_cause.items():
+        if len(same) < _MANY:
+            yield from (f"{title}: {entry}" for title, entry in same)
         else:
-            yield f"{len(titles)} students: {entry.removesuffix('.')}. They are {'; '.join(titles)}"
+            yield f"{len(same)} students: {cause.removesuffix('.')}. They are {'; '.join(title for title, _ in same)}"
 
 
 def _by_label(marks: Sequence[HandMark], submissions: Iterable[str]) -> dict[str, HandMark]:

@@ -209,7 +209,7 @@ def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
 
 def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:
     """Recognise the same file or folder under another name."""
-    return (old.digest, old.inode) == (new.digest, new.inode) and _are_plain(old, new)
+    return (old.digest, old.inode) == (new.digest, new.inode)
 
 
 def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> bool:

@@ -6,7 +6,7 @@ import re
 import shlex
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import chdir
+from contextlib import ExitStack, chdir
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -24,6 +24,7 @@ from tools.grading.intake.submissions import Fault
 from tools.grading.results.csv_edits import _positions
 from tools.grading.results.marksheet import errors_of
 from tools.grading.results.record import stamp_of
+from tools.grading.results.record_file import locked
 from tools.grading.running.grader_failures import BUG
 
 TEST, EDITED_TEST = case(SCRIPT), case(b"joinServer 1\n" + SCRIPT)
@@ -370,6 +371,14 @@ def test_missing_answer_is_explained_once() -> None:
     assert entry.count("it answered no get") == 1
 
 
+def test_missing_package_is_one_entry() -> None:
+    submit("in/ann silent", "in/bob silent")
+    assert "ann.py" in grade().attention[0]
+    submit("in/di silent")
+    (entry,) = grade().attention
+    assert entry.startswith("3 students: it answered no get") and "ImportError: grpc" in entry
+
+
 def test_team_with_two_spellings() -> None:
     class_list("ann,Ann;ANN,Jo;x,Max;y,Sam")
     entries = by_title(grade("in/ann").attention)
@@ -500,7 +509,10 @@ def test_account_is_not_confused_with_a_path() -> None:
     hand_in(Path("ann"), {"master": "work right"})
     submit("all.py right")
     grade("ann all.py")
-    assert len(marks()) == 3
+    shutil.rmtree("ann")
+    download("bob_102 right")
+    grade("all.zip")
+    assert len(marks()) == 4
 
 
 def test_only_a_new_version_at_a_new_path_counts_as_later() -> None:
@@ -884,18 +896,26 @@ def test_csv_without_a_record_or_in_a_submission_is_refused() -> None:
     CSV.write_text("submission,score\n")
     assert "has no record of marks" in refusal()
     CSV.write_text("")
+    RECORD.write_text("")  # Release 0.10.0 could leave that.
     assert grade().errors == []
 
 
-@pytest.mark.parametrize("moved", ["course", "outputs"])
-def test_moved_record(moved: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("with_course", [False, True])
+def test_moved_record(with_course: bool) -> None:
     grade(outputs="csv json")
-    os.mkdir("new")
-    for name in (*(["in"] if moved == "course" else []), CSV, RECORD, "marks.json", ".daadkvs-outputs"):
+    submit("new/late/di right")
+    for name in (*["in"] * with_course, CSV, RECORD, "marks.json", ".daadkvs-outputs"):
         os.rename(name, Path("new", name))
-    with chdir("new" if moved == "course" else "."):
-        prefix = "" if moved == "course" else "new/"
-        assert grade("in/ann", f"csv={prefix}marks.csv json={prefix}marks.json").attention == []
+    top, prefix = (Path("new"), "") if with_course else (Path(), "new/")
+    named = {"csv": f"{prefix}marks.csv", "json": f"{prefix}marks.json"}
+    assert record_runs.run(top, [Path("new/late/di")], TEST, "", named).attention == []
+
+
+def test_lock_file_is_made_again_after_its_holder_has_deleted_it() -> None:
+    with ExitStack() as first:
+        first.enter_context(locked(CSV.absolute(), pytest.fail))
+        with locked(CSV.absolute(), on_wait=first.close):
+            assert Path(".marks.csv.lock").exists()
 
 
 # -- outputs ------------------------------------------------------------------------------------------------
