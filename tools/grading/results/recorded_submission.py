@@ -86,8 +86,7 @@ def result_to_record(submission: Submission, graded: SubmissionResult) -> Record
 
 
 def _skipped_lines(case: Case) -> tuple[int, ...]:
-    last = case.numbers[-1] if case.numbers else 0
-    return () if last == len(case.numbers) else tuple(sorted({*range(1, last)} - {*case.numbers}))
+    return tuple(sorted({*range(1, max(case.numbers, default=0))} - {*case.numbers}))
 
 
 def _numbered(case: Case, skipped_lines: tuple[int, ...]) -> Case:

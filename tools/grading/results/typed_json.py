@@ -36,7 +36,7 @@ def to_json(value: Any, folder: Path) -> Any:
 
 
 def from_json(kind: Any, data: Any, folder: Path) -> Any:
-    """Reverse `to_json` for a value of this type. Raises TypeError, ValueError or KeyError if it has another."""
+    """Reverse `to_json` for this type. Raises TypeError, ValueError, LookupError or AttributeError for another."""
     if type(data) is kind or (kind is float and type(data) is int):
         return data
     origin, arguments = get_origin(kind), get_args(kind)
@@ -45,16 +45,15 @@ def from_json(kind: Any, data: Any, folder: Path) -> Any:
     if origin is tuple and type(data) is list:
         kinds = arguments[:1] * len(data) if arguments[-1] is ... else arguments
         return tuple(from_json(one, item, folder) for one, item in zip(kinds, data, strict=True))
-    if origin is dict and type(data) is dict:
+    if origin is dict:
         return {key: from_json(arguments[1], item, folder) for key, item in data.items()}
-    if (is_dataclass(kind) or hasattr(kind, "_fields")) and type(data) is dict:
+    if is_dataclass(kind) or hasattr(kind, "_fields"):
         fields = _fields(kind)
         return kind(**{name: from_json(fields[name], item, folder) for name, item in data.items() if name in fields})
-    if type(data) is str:
-        if kind is Path:
-            return Path(os.path.normpath(folder / data))
-        if kind is bytes:
-            return from_text(data)
-        if issubclass(kind, Enum):
-            return kind[data]
+    if kind is Path:
+        return Path(os.path.normpath(folder / data))
+    if kind is bytes:
+        return from_text(data)
+    if issubclass(kind, Enum):
+        return kind[data]
     raise TypeError(kind)

@@ -19,12 +19,18 @@ from support.record_runs import SCRIPT, Outcome, by_title, contents, rows_of
 
 from control.output_paths import OutputError
 from control.own_outputs import write_own
+from scripts.dev.driver import ROOT
 from tools.grading.intake.roster import Table
-from tools.grading.intake.submissions import Fault
+from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.judging.marking import Mark
+from tools.grading.judging.suite import read_suite
 from tools.grading.results.csv_edits import _positions
 from tools.grading.results.marksheet import errors_of
 from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
+from tools.grading.results.recorded_submission import digest_of, result_to_record
+from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.results.typed_json import from_json, to_json
 from tools.grading.running.grader_failures import BUG
 
 TEST, EDITED_TEST = case(SCRIPT), case(b"joinServer 1\n" + SCRIPT)
@@ -707,6 +713,75 @@ def test_files_that_cannot_be_read_have_not_changed(given: str) -> None:
     assert "have changed" not in grade("in/bob").attention[0]
 
 
+def test_later_work_keeps_its_own_mark_first() -> None:
+    class_list("ann,Ann")
+    grade("in/ann")
+    for quality in ("fair", "broken"):
+        submit(f"late/ann {quality}")
+        grade("late/ann")
+    assert marks() == {"Ann": 0.75}
+
+
+def test_renamed_work_loses_its_old_name() -> None:
+    class_list("ann,Ann")
+    grade("in/ann")
+    os.rename("in/ann", "in/zoe")
+    grade("in/zoe")
+    assert marks() == {"Ann": None, "zoe": 1}
+
+
+def test_uploads_that_are_sorted_by_student_keep_the_names_of_their_folders() -> None:
+    hand_in(Path("all"), {"lee/ann_101_901_master": "ann right", "roe/bob_102_902_master": "bob right"})
+    for given, names in (("all/lee", ["ann"]), ("all/*", ["lee", "roe"]), ("all/lee", ["lee", "roe"])):
+        grade(given)
+        assert [*marks()] == names
+
+
+def test_digest_follows_only_a_sole_link_to_a_folder() -> None:
+    hand_in(Path(), {"nested/code/master": "ann right"})
+    links = {"sole/code": "in/ann", "two/code": "in/ann", "two/more": "in/ann", "file/code": "in/ann/master"}
+    for link, target in links.items():
+        Path(link).parent.mkdir(exist_ok=True)
+        Path(link).symlink_to(Path(target).absolute())
+    os.mkfifo("two/pipe")
+    digests = {name: digest_of(Path(name), []) for name in ("in/ann", "in/ann/master", "sole", "two", "file", "nested")}
+    assert digests.pop("sole") == digests["in/ann"] and len({*digests.values(), digest_of(None, [])}) == 6
+
+
+def test_only_our_own_outputs_are_left_out_of_a_digest() -> None:
+    before, file = digest_of(Path("in/ann"), []), Path("in/ann/marks.json").resolve()
+    write_own(file, b"{}")
+    assert digest_of(Path("in/ann"), [file]) == before != digest_of(Path("in/ann"), [])
+
+
+def test_marks_keep_their_line_numbers_when_a_comment_is_added() -> None:
+    old, new = case(b"# one\n" + SCRIPT), case(b"# one\n# two\n" + SCRIPT)
+    grade(test=old)
+    (result,) = grade("in/ann", test=new).sheet.results()[1].cases
+    assert (result.case.numbers, result.case.questions) == (old.numbers, old.questions)
+
+
+def test_what_is_recorded_of_a_failure_or_a_doubt() -> None:
+    submission = Submission("ann", doubts=("it has two programs",))
+    failed = result_to_record(submission, SubmissionResult("ann", (), "no space"))
+    assert (failed.fault, failed.has_mark) == (Fault.SETUP, False)
+    for has_answers, advice in ((True, submission.doubts), (False, ())):
+        tests = (CaseResult(TEST, 1, (Mark(False, 1, 4),), 0, has_answers),)
+        result = result_to_record(submission, SubmissionResult("ann", tests))
+        assert (result.has_mark, result.advice) == (False, advice)
+    assert result_to_record(Submission("ann"), SubmissionResult("ann", (replace(tests[0], has_answers=True),))).has_mark
+
+
+def test_stored_values() -> None:
+    value = (b"\xff", 1)
+    assert from_json(tuple[bytes, float], json.loads(json.dumps(to_json(value, Path()))), Path()) == value
+    with pytest.raises(TypeError):
+        from_json(str, 1, Path())
+    grade("in/ann", "csv tap")
+    assert '"starved"' not in RECORD.read_text() and '"is_whole": true' in RECORD.read_text()
+    assert Path("marks.tap").read_text().splitlines()[-1].startswith("# made from a record")
+
+
 # -- hand marks ---------------------------------------------------------------------------------------------
 
 
@@ -1082,3 +1157,95 @@ def test_no_grade_without_a_scale(rows: str, cause: str) -> None:
     class_list(f"{rows}Ann,101,ann,", "Student,ID,SIS Login ID,Store (7)")
     (entry,) = grade("in/ann", "csv gradebook").attention
     assert cause in entry and UPLOAD.read_text().endswith("ann,\n")
+
+
+# -- the records of release 0.9.0 (tests/promises/stored/make_records.sh) -----------------------------------
+
+
+def enter(course: str) -> dict[str, Any]:
+    """Go into a copy of a stored course. Return the options for a run that grades nobody."""
+    os.chdir(shutil.copytree(ROOT / "tests/promises/stored/record-1-places" / course, course))
+    return {"paths": "", "test": read_suite(Path("tests")).cases[0]}
+
+
+def records() -> list[str]:
+    return sorted(map(str, Path().rglob("*.record")))
+
+
+def test_version_1_gets_stamps_instead_of_copies() -> None:
+    options = enter("among-pages")
+    assert "from a record" in refusal(outputs="tap", **options)
+    assert "belong to --csv out/marks.csv" in refusal(outputs="csv feedback=out", **options)
+    edit("<h1>", "<h1>Good. ", Path("out/Jo.html"))
+    class_list("ann,Ann;bob,Robert;cy,Cy;team,Jo;team,Max;,Eve")
+    os.rename("out/Jo.html", "Jo.html")
+    Path("marks.tap").write_text("notes")
+    assert grade(outputs="csv=out/marks.csv feedback=out", **options).errors == []
+    assert records() == ["out/.marks.csv.record"] and Path("marks.tap").read_text() == "notes"
+    assert pages("out") == ["Ann", "Cy", "Eve", "Max"] and Path("out/Cy.html").read_text().count("made from") == 1
+    assert [row[1] for row in rows_of(Path("out/marks.csv"))[2:]] == ["4.0", "1.5", "0.5", "2.5", "4.0", "3.0"]
+
+
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        ("team,Bob;bob,Max;ann,Jo;cy,Eve", {"Bob": 1.5, "Max": 4, "Jo": 2.5, "Eve": 3, "ann": None}),
+        ("team,Joe;team,Max", {"Joe": 4, "Max": 4, "bob": 1.5, "cy": 0.5}),
+        ("", {"team": 4, "bob": 1.5}),
+    ],
+)
+def test_hand_marks_of_version_1_in_another_class_list(rows: str, expected: dict[str, float | None]) -> None:
+    options = enter("among-pages")
+    class_list(rows) if rows else os.remove("class.csv")
+    grade(outputs="csv=out/marks.csv", **options)
+    found = {row[0]: float(row[1]) for row in rows_of(Path("out/marks.csv"))[2:]}
+    assert {name: found.get(name) for name in expected} == expected
+    assert "made from" in Path("marks.tap").read_text()
+
+
+def test_version_1_without_its_csv() -> None:
+    options = enter("among-pages")
+    os.remove("out/marks.csv")
+    os.remove(".out%marks.csv.record")
+    assert grade(outputs="csv feedback=out", **options).errors == []
+    assert (marks()["Bob"], records()) == (1.5, [".marks.csv.record"])
+
+
+def test_copy_of_version_1_ends_with_its_output() -> None:
+    options = enter("without-csv")
+    os.remove("upload.csv")
+    os.rename("export.csv", "class.csv")
+    grade(outputs="csv gradebook", **options)
+    assert marks() == {"Ann": 0, "Bob": 0} and ".upload.csv.record" not in records()
+
+
+def test_version_1_with_a_moved_csv() -> None:
+    options = enter("joined")
+    os.mkdir("moved")
+    shutil.copy(CSV, "moved")
+    shutil.copy(RECORD, "moved")
+    edit('"time": 1', '"time": 2', Path(".marks.tap.record"))  # It has gone its own way.
+    edit("^bob,2.0", "bob,3", Path("moved/marks.csv"))
+    grade(outputs="csv=moved/marks.csv", **options)
+    assert [row[1] for row in rows_of(Path("moved/marks.csv"))[2:]] == ["1.0", "3.0"]
+    assert ".marks.tap.record" in records()
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "holders"),
+    [
+        ("ann,Ann;ann,Max", "bob,Ann;ann,Max", []),
+        ("ann,Ann;ann,Max", "ann,Ann", ["Ann"]),
+        ("ann,Ann;ann,Max", "bob,Max", []),
+        ("ann,Ann", "bob,Ann", ["Ann"]),
+    ],
+)
+def test_nameless_hand_mark_ends_with_its_team(before: str, after: str, holders: list[str]) -> None:
+    class_list(before)
+    grade("in/ann in/bob")
+    score("Ann", 0.5)
+    grade("in/ann")
+    edit(', "name": "Ann"', "", RECORD)
+    class_list(after)
+    grade("in/ann")
+    assert hand_marked() == holders
