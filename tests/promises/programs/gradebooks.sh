@@ -18,7 +18,7 @@ grade() {
 upload() { # one class, from scratch
     rm -f worksheet.csv
     grade "$@" --csv class-marks.csv
-    rm class-marks.csv
+    rm class-marks.csv .class-marks.csv.record
 }
 
 cat > canvas.csv <<'END'

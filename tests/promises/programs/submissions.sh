@@ -63,7 +63,7 @@ grade() {
 grade --submissions handed-in/* alone.py --csv marks.csv --feedback pages
 echo "status $status"
 cat marks.csv
-rm marks.csv
+rm marks.csv .marks.csv.record
 grep -l blue pages/wrong.html
 ls pages/zipped.html pages/built.html
 grade --submissions broken incomplete

@@ -66,8 +66,8 @@ def test_doubtful_uploads_need_attention(tests: Path, tmp_path: Path) -> None:
     assert "doejo: 1 of 1" in done.stdout
     assert done.stdout.splitlines()[-3:] == [
         "Needs your attention:",
-        "  doejo: it has master.py and master-1.py; the last upload, master-1.py, was used as master.py",
         "  leeann: only online text or a link was handed in",
+        "  doejo: it has master.py and master-1.py; the last upload, master-1.py, was used as master.py",
     ]
 
 
