@@ -28,7 +28,7 @@ from tools.grading.results.outputs import GradeOutputs
 from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
 from tools.grading.results.recorded_submission import RecordedResult, result_to_record
-from tools.grading.results.scoring import CaseResult, result_of
+from tools.grading.results.scoring import CaseResult, SubmissionResult, result_of
 from tools.grading.running.program import RunResult
 
 SCRIPT = b"joinServer 0\njoinClient 999 0\nput 999 a b" + b"\nget 999 a" * 4
@@ -43,8 +43,8 @@ class Outcome(NamedTuple):
     errors: list[str]
     graded: set[str]
     """The owners of the work that was graded."""
-    printed: list[str]
-    """The titles of the rows, if the results arrive in reverse."""
+    printed: list[SubmissionResult]
+    """The rows as they complete, if the results arrive in reverse."""
     sheet: Marksheet
 
 
@@ -75,6 +75,7 @@ def run(
     meanwhile: Callable[[], object] = lambda: None,
     on_wait: Callable[[], object] = lambda: pytest.fail("the lock was not released"),
     without_errors: bool = False,
+    is_class: bool = True,
 ) -> Outcome:
     """Grade up to *finished* submissions, and call *meanwhile* before the *named* outputs are written."""
     top = Path(os.path.relpath(top))
@@ -82,13 +83,13 @@ def run(
     files = {form: path if path == "-" else str(top / path) for form, path in named.items() if form != "feedback"}
     pages = top / named["feedback"] if "feedback" in named else None
     paths = [Path(os.path.relpath(path)) for path in paths]
-    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), True, students and students.path, [])
+    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), is_class, students and students.path, [])
     with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
         grading = GradingRun(outputs, [test], students, paths, forget)
         sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
         grading.check(sheet)
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
-        printed = [result.title for result in sheet.fill(reversed(results.items()))]
+        printed = [*sheet.fill(reversed(results.items()))]
         meanwhile()
         gradebook = Gradebook(students, 1) if "gradebook" in named else None
         is_own_upload = bool(students) and not users_files([students.path.resolve()])

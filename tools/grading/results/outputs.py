@@ -100,7 +100,7 @@ class GradeOutputs:
         known = {file.path for file in sheet.record.outputs}
         found = {}
         for file in files:
-            if file.form == "gradebook" and self.roster and file.path.samefile(self.roster):
+            if self.roster and file.path.samefile(self.roster):  # Only the upload may be that file.
                 continue
             if file.path in edited:
                 reason = "it is not an unchanged output, or was renamed, and marks can only be changed with --csv"

@@ -194,6 +194,11 @@ def test_guessed_program_needs_a_right_answer(marked: Mark, is_doubtful: bool) -
     assert len([*concerns(Submission("ann", guess="a.py was used."), [with_marks(marked)])]) == is_doubtful
 
 
+def test_full_mark_confirms_a_guess() -> None:
+    silent = cases.case(b"joinServer 0")
+    assert not doubt(Submission("ann", guess="a.py was used."), [CaseResult(silent, 1, (RIGHT,), 0)])
+
+
 def test_silent_program_is_listed_with_its_first_error_and_the_guess() -> None:
     tests = [with_marks(NONE._replace(notes=notes), has_answers=False) for notes in ((), ("It crashed.",))]
     submission = Submission("ann", guess="a.py was used.")

@@ -345,8 +345,10 @@ def test_new_work_at_an_old_path_does_not_overtake_later_work() -> None:
 def test_rows_are_printed_in_order_and_only_those_of_this_run() -> None:
     class_list("ann,Ann;,Di;bob,Bob;cy,Cy")
     grade()
+    submit("in/ann fair")
     outcome = grade("in/ann in/cy")
-    assert outcome.printed == [one.title for one in outcome.sheet.results(only_due=True)] == ["Ann", "Di", "Cy"]
+    assert [(one.title, one.score) for one in outcome.printed] == [("Ann", 0.75), ("Di", 0), ("Cy", 0.25)]
+    assert outcome.printed == outcome.sheet.results(only_due=True)
     assert grade("in/ann in/cy", finished=0).printed == []
 
 
@@ -373,7 +375,7 @@ def test_failure_of_the_machine_is_reported_once() -> None:
 def test_missing_answer_is_explained_once() -> None:
     export(ann="")
     submit("in/ann silent")
-    (entry,) = grade("in/ann", "csv gradebook").attention
+    (entry,) = grade("in/ann", "csv gradebook", case(SCRIPT, visibility="hidden")).attention
     assert entry.count("it answered no get") == 1
 
 
@@ -688,11 +690,11 @@ def test_upload_that_is_given_alone_is_read_like_the_others() -> None:
 
 
 def test_later_work_in_a_folder_that_is_named_like_all_others() -> None:
-    submit("in/ann/kvs right", "in/bob/kvs right", "late/ann/kvs fair")
-    class_list("ann,Ann;bob,Bob")
+    submit("in/ann/kvs right", "in/bob/kvs right", "late/Ann/kvs fair")
+    class_list("ANN,Ann;bob,Bob")
     grade("in/*/kvs")
-    grade("in/ann/kvs")
-    assert marks() == {"Ann": 1, "Bob": 1}
+    grade("late/Ann/kvs")
+    assert marks() == {"Ann": 0.75, "Bob": 1}
 
 
 def test_superseded_result_returns_when_its_successor_is_forgotten() -> None:
@@ -957,6 +959,7 @@ def test_adjustable_settings_are_no_edit() -> None:
         ('"outputs": \\[\\]', '"outputs": {}', "is damaged"),
         ('"tests": \\[(.*?"skipped_lines": \\[\\]})', r'"tests": [\1, \1', "is damaged"),
         ('"tests", "only": \\[\\], "digest": "', '"exam", "only": ["one"], "digest": "0', "suite, exam --only one;"),
+        ('"tests", "only": \\[\\], "digest": "', '"exam", "only": [], "digest": "0', "suite, exam;"),
     ],
 )
 def test_unusable_record(old: str, new: str, cause: str) -> None:
@@ -1018,6 +1021,27 @@ def test_page_without_a_record_counts_only_its_own_student() -> None:
     assert grade("in/ann", "feedback").errors == []
 
 
+def test_repeated_run_adds_no_pages() -> None:
+    grade()
+    for _ in range(2):
+        grade("in/ann", "csv feedback")
+    assert pages() == ["ann"]
+
+
+def test_one_program_has_no_record_and_replaces_no_marks_of_a_class() -> None:
+    for _ in range(2):
+        assert grade("in/ann", "csv json feedback", is_class=False).errors == []
+    assert records() == [] and "made_from" not in Path("marks.json").read_text()
+    Path("marks.json").write_text("submission,score\n" * 4)
+    CSV.write_text("notes")
+    assert grade("in/ann", "csv json", is_class=False).errors == []
+    Path("pages/ann.html").write_text("notes")
+    assert "not an unchanged output" in refusal("in/ann", "feedback", is_class=False)
+    grade(outputs="csv=class-marks.csv tap")
+    assert "only --csv updates those" in refusal("in/ann", "csv=class-marks.csv", is_class=False)
+    assert "name the --csv FILE" in refusal("in/ann", "tap")
+
+
 def test_upload_of_another_record_is_refused() -> None:
     export(ann="")
     grade("in/ann", "csv gradebook")
@@ -1025,8 +1049,9 @@ def test_upload_of_another_record_is_refused() -> None:
 
 
 def test_summary_and_streams_are_no_outputs_of_the_record(capsys: pytest.CaptureFixture[str]) -> None:
+    grade("in/ann", "csv json")
     for _ in range(2):
-        assert grade("in/ann", "csv json tap=- summary=summary.md").errors == []
+        assert grade("in/ann", "csv json=/dev/null tap=- summary=summary.md").errors == []
     assert capsys.readouterr().out.count("TAP version") == Path("summary.md").read_text().count("## ann") == 2
     assert json.loads(RECORD.read_text())["outputs"] == [{"path": "marks.json", "form": "json"}]
 
@@ -1134,6 +1159,25 @@ def test_grade_that_was_there_before_the_mark_does_not_show_that_it_has_arrived(
     assert upload("in/bob", bob="75")[0] == ["25.00"]  # The first upload has arrived late.
 
 
+def test_every_new_export_shows_which_grade_has_arrived() -> None:
+    for quality, cell in (("fair", "25"), ("fair", "75"), ("poor", "75"), ("poor", "25")):
+        submit(f"in/bob {quality}")
+        upload("in/bob", bob=cell)
+    assert upload("in/bob", bob="75")[0] == ["75"]
+
+
+def test_earlier_upload_as_the_class_list() -> None:
+    upload("in/bob", bob="")
+    write_own(Path("class.csv").absolute(), UPLOAD.read_bytes())
+    assert grade("in/bob", "csv=new.csv gradebook=again.csv").errors == []
+
+
+def test_student_cannot_state_the_scale() -> None:
+    class_list("Points Possible,,,100;Bob,102,Points Possible,5", "Student,ID,Section,Store (7)")
+    grade("in/bob", "csv gradebook")
+    assert uploaded() == ["75.00"]
+
+
 def test_each_assignment_has_its_own_grades() -> None:
     upload("in/bob", bob="")
     class_list("Points Possible,,,100;Bob,102,bob,10", "Student,ID,SIS Login ID,Resit (8)")
@@ -1200,7 +1244,8 @@ def test_hand_marks_of_version_1_in_another_class_list(rows: str, expected: dict
     grade(outputs="csv=out/marks.csv", **options)
     found = {row[0]: float(row[1]) for row in rows_of(Path("out/marks.csv"))[2:]}
     assert {name: found.get(name) for name in expected} == expected
-    assert "made from" in Path("marks.tap").read_text()
+    assert grade(outputs="csv=out/marks.csv tap", **options).errors == []
+    assert "made from a record of marks (" in Path("marks.tap").read_text()
 
 
 def test_version_1_without_its_csv() -> None:
