@@ -31,6 +31,13 @@ def writer(path: Path | str, size: int, *limit: int) -> list[str]:
     return [sys.executable, "-B", "-c", WRITER, *map(str, (path, size, *limit))]
 
 
+def follower(path: Path, like: Path) -> list[str | Path]:
+    """Return a command that writes a file with another's permissions, and without privileges."""
+    program = "import sys, pathlib; from base.system.output_file import write_file as write; "
+    program += "write(sys.argv[1], b'new', like=pathlib.Path(sys.argv[2]))"
+    return [*WITHOUT_PRIVILEGES, sys.executable, "-B", "-c", program, path, like]
+
+
 def errors_of(command: list) -> str:
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LIMIT_SECONDS).stderr
 
@@ -58,6 +65,22 @@ def test_link_mode_and_group_are_kept(file: Path) -> None:
     assert (link.is_symlink(), file.read_bytes(), stat.S_IMODE(after.st_mode)) == (True, b"new", 0o660)
     assert (after.st_uid, after.st_gid) == (before.st_uid, before.st_gid) and after.st_mtime > 0
     assert signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, ())
+
+
+def test_file_is_replaced_and_a_new_one_has_the_usual_mode(file: Path) -> None:
+    with file.open("rb") as reader:
+        write_file(file, b"new")
+        assert reader.read() == EARLIER
+    write_file(file.with_name("new"), b"new")
+    assert file.with_name("new").stat().st_mode == file.stat().st_mode
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable: setpriv is for Linux")
+def test_write_protection_holds_unless_another_file_decides(file: Path) -> None:
+    file.chmod(0o400)
+    assert "Permission denied" in errors_of([*WITHOUT_PRIVILEGES, *writer(file, 3)])
+    (other := file.with_name("other")).touch(0o400)
+    assert not errors_of(follower(file, other)) and file.read_bytes() == b"new"
 
 
 def test_hard_link_is_kept(file: Path) -> None:
@@ -134,9 +157,7 @@ def test_permissions_are_never_widened(file: Path, source: tuple, before: tuple 
         path.write_bytes(EARLIER)
         os.chown(path, owner, group)
         path.chmod(mode)
-    program = "import sys, pathlib; from base.system.output_file import write_file as write; "
-    program += "write(sys.argv[1], b'new', like=pathlib.Path(sys.argv[2]))"
-    errors = errors_of([*WITHOUT_PRIVILEGES, sys.executable, "-B", "-c", program, copy, file])
+    errors = errors_of(follower(copy, file))
     status = copy.stat()
     assert (status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode)) == (after or before)
     assert (copy.read_bytes(), "only its owner" in errors) == ((b"new", False) if after else (EARLIER, True))

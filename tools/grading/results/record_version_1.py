@@ -45,8 +45,7 @@ def replace_copies_by_stamps(record: ClassRecord, csv: Path) -> None:
 
 def _is_copy(file: Path, time: int) -> bool:
     with suppress(OSError, ValueError, TypeError, KeyError):
-        data = json.loads(file.read_bytes())
-        return bool(data["version"] == 1 and data["time"] == time)
+        return bool(json.loads(file.read_bytes())["time"] == time)
     return False
 
 

@@ -1256,6 +1256,23 @@ def test_version_1_without_its_csv() -> None:
     assert (marks()["Bob"], records()) == (1.5, [".marks.csv.record"])
 
 
+def test_copy_of_version_1_serves_each_of_its_csv_files() -> None:
+    options = enter("among-pages")
+    os.remove(".out%marks.csv.record")
+    edit('"outputs": \\[', '"outputs": [{"path": "class.csv", "form": "csv", "tables": []}, ', Path(".out.record"))
+    assert grade(outputs="csv=out/marks.csv feedback=out", **options).errors == []
+    assert '"form": "csv"' not in Path("out/.marks.csv.record").read_text()
+
+
+def test_version_1_that_was_copied_out_of_the_tests() -> None:
+    options = enter("in-tests")
+    shutil.copy("tests/marks.csv", CSV)
+    os.rename(".tests%marks.csv.record", RECORD)
+    class_list("ann,Ann;bob,Jo;bob,Max")
+    grade(**options)
+    assert marks() == {"Ann": 4, "Jo": 3, "Max": 3}
+
+
 def test_copy_of_version_1_ends_with_its_output() -> None:
     options = enter("without-csv")
     os.remove("upload.csv")
