@@ -73,6 +73,8 @@ class Gradebook:
         """What to remember for the next run, by assignment and student."""
         self.replaced: dict[Student, str] = {}
         """A sentence for each grade that the upload replaces by another."""
+        self.unchanged: dict[Student, str] = {}
+        """Why a cell was not filled in, if it wasn't."""
         self.filled: dict[Student, str] = {}
         """The grade for each cell that was empty."""
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
@@ -111,7 +113,7 @@ class Gradebook:
         if obstacle := self._obstacle(student):
             return obstacle
         grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
-        if score <= self._points or self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
+        if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
             grade = min(grade, self.maximum)
         key, old, new = f"{self._assignment}/{student.id}", self._plain(cell), _spelled(grade)
         last = self.entered.get(key)

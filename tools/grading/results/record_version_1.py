@@ -5,6 +5,7 @@ handed out, its copy went above that folder, as `.pages%marks.csv.record`. A cop
 """
 
 import os
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,9 @@ from typing import Any
 from base.system.files import exists
 from base.system.nesting import load_json
 from control.output_paths import OutputError
+from control.own_outputs import users_files, write_own
+from tools.grading.results.record import ClassRecord, RowKey
+from tools.grading.results.stamps import Stamp, read_stamp, stamped
 
 
 def records_of(output: Path) -> list[Path]:
@@ -20,12 +24,34 @@ def records_of(output: Path) -> list[Path]:
     return [place for place in places if os.path.isfile(place) and os.path.getsize(place)]
 
 
-def is_copy(file: Path, time: int) -> bool:
-    """Check whether a file is a copy of the record of version 1 that has this `time`."""
+def remove_copies(deleted_outputs: Iterable[Path]) -> None:
+    """Delete the copies of outputs that are gone, or they would pass for those of new ones. Raises OSError."""
+    for output in deleted_outputs:
+        for copy in records_of(output):
+            copy.unlink()
+
+
+def replace_copies_by_stamps(record: ClassRecord, csv: Path) -> None:
+    """If a record still has copies, stamp its unedited outputs, and delete the copies. Raises OSError."""
+    outputs = {csv, *(file.output for file in record.outputs)}
+    if not (copies := [file for path in outputs for file in records_of(path) if _is_copy(file, record.time)]):
+        return
+    for path, form, _ in record.outputs:
+        if exists(path) and not read_stamp(path) and not users_files([path]):
+            write_own(path, stamped(form, path.read_bytes().decode(), Stamp(record.id)).encode())
+    for copy in copies:
+        copy.unlink()
+
+
+def _is_copy(file: Path, time: int) -> bool:
     with suppress(OSError, ValueError, TypeError, KeyError):
-        data = load_json(file.read_bytes())
-        return bool(data["version"] == 1 and data["time"] == time)
+        return bool(load_json(file.read_bytes())["time"] == time)
     return False
+
+
+def ends_with_team(key: RowKey) -> bool:
+    """Check for a hand mark that release 0.9.0 dropped when its student left the team. It has no name."""
+    return key.is_shared and not key.name
 
 
 def convert(data: dict[str, Any], file: Path, csv: Path) -> dict[str, Any]:

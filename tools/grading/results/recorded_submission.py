@@ -86,8 +86,7 @@ def result_to_record(submission: Submission, graded: SubmissionResult) -> Record
 
 
 def _skipped_lines(case: Case) -> tuple[int, ...]:
-    last = case.numbers[-1] if case.numbers else 0
-    return () if last == len(case.numbers) else tuple(sorted({*range(1, last)} - {*case.numbers}))
+    return tuple(sorted({*range(1, max(case.numbers, default=0))} - {*case.numbers}))
 
 
 def _numbered(case: Case, skipped_lines: tuple[int, ...]) -> Case:
@@ -116,6 +115,8 @@ class RecordedSubmission:
     """The `ClassRecord.time` of the last run that was given it."""
     since: int = 0
     """When it was first given."""
+    changed: int = 0
+    """When it was last given with other files than before."""
     result: RecordedResult = UNFINISHED
     kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
@@ -160,7 +161,9 @@ class RecordedSubmission:
             aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
             source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
         since = earlier.since if is_unchanged or self.address == earlier.address else self.since
-        work = replace(self, source=source, id=earlier.id, since=since)
+        work = replace(
+            self, source=source, id=earlier.id, since=since, changed=earlier.changed if is_unchanged else self.time
+        )
         if is_unchanged and self.result == UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
         return work.keeping(earlier)
