@@ -1,17 +1,17 @@
 // Charts of staleness, latency and throughput over time. Clicking one selects the nearest event.
 
 import { count, duration, element } from "./elements.js";
+import { showTip } from "./tooltip.js";
 
 const HEIGHT = 118;
 const MAX_BINS = 60; // in the throughput histogram
 const MARGIN = { top: 6, right: 26, bottom: 20, left: 46 };
 
 export class Charts {
-  constructor(run, container, goTo, hover) {
+  constructor(run, container, goTo) {
     this.run = run;
     this.container = container;
     this.goTo = goTo;
-    this.hover = hover;
     this.moment = 0;
     this.lines = [];
     new ResizeObserver(() => this.draw()).observe(container);
@@ -71,8 +71,8 @@ export class Charts {
     this.lines.push({ line, x });
     const timeAt = (pointer) => Math.min(length, Math.max(0, x.invert(d3.pointer(pointer, svg.node())[0])));
     svg
-      .on("pointermove", (pointer) => this.hover(pointer, describe(timeAt(pointer), pointer, x, y)))
-      .on("pointerleave", () => this.hover(null))
+      .on("pointermove", (pointer) => showTip(pointer, describe(timeAt(pointer), pointer, x, y)))
+      .on("pointerleave", () => showTip(null))
       .on("click", (pointer) => this.goTo(timeAt(pointer)));
     return { plot, x, y };
   }

@@ -5,7 +5,6 @@ import { listenToPrinter } from "./export.js";
 import { keepInUrl } from "./permalink.js";
 import { Script } from "./script.js";
 import { closeMenu, listenToDisplay } from "./toolbar.js";
-import { showTip } from "./tooltip.js";
 import { listenToKeys, View } from "./view.js";
 import { displayFields, selectionField } from "./view-state.js";
 
@@ -68,7 +67,6 @@ function compare(runs) {
     script.show(line);
   }
   views.forEach((view, side) => {
-    view.diagram.onhover = showTip;
     view.onselect = (number) => {
       if (number === null || syncing) return;
       const own = runs[side].lineAt(number);

@@ -8,7 +8,7 @@ import { drawArrows, drawFollowed, drawLosses, drawMissing } from "./arrows.js";
 import { drawBars } from "./bars.js";
 import { count, duration, PLAIN, pixels, plate, writeLabels } from "./elements.js";
 import { HEAD, headings, Layout, LINE, placeLabels, ROW, scrolled, TIMES, ZOOM_IN_STEP } from "./layout.js";
-import { describeEvent } from "./tooltip.js";
+import { describeEvent, showTip } from "./tooltip.js";
 
 const EDGE = 5; // pixels: the edge of a band
 const TIME_LABEL_GAP = 44; // pixels between two times at the left edge
@@ -49,7 +49,6 @@ export class Diagram {
     this.selected = null; // an event
     this.followed = new Set(); // writes
     this.onselect = () => {};
-    this.onhover = () => {};
     this.ondraw = () => {};
     this.onlayout = () => {};
     scroller.addEventListener("scroll", () => this.drawSoon(), { passive: true });
@@ -210,9 +209,7 @@ export class Diagram {
 
   /** Gives a D3 selection a tooltip (*describe* returns its lines) and an optional click handler *act*. */
   listen(drawn, describe, act) {
-    drawn
-      .on("pointermove", (pointer, one) => this.onhover(pointer, describe(one)))
-      .on("pointerleave", () => this.onhover(null));
+    drawn.on("pointermove", (pointer, one) => showTip(pointer, describe(one))).on("pointerleave", () => showTip(null));
     if (act) drawn.on("click", (_, one) => act(one));
   }
 

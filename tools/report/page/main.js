@@ -15,7 +15,6 @@ import { Script } from "./script.js";
 import { Search } from "./search.js";
 import { otherAnswers, showVerdict, summary } from "./summary.js";
 import { closeMenu, listenToDisplay, offerNextDependency } from "./toolbar.js";
-import { showTip } from "./tooltip.js";
 import { listenToKeys, View } from "./view.js";
 import { displayFields, explorationFields, selectionField } from "./view-state.js";
 
@@ -24,11 +23,10 @@ function showRun(run) {
   const view = new View(run, byId("centre"));
   const { diagram } = view;
   const details = new Details(run, byId("details"), (number) => view.select(number));
-  const charts = new Charts(run, byId("charts"), (time) => view.selectMark(diagram.layout.nearest(time)), showTip);
+  const charts = new Charts(run, byId("charts"), (time) => view.selectMark(diagram.layout.nearest(time)));
   const script = new Script(run, byId("lines"), (line) => view.select(run.eventOf(line)), otherAnswers(run));
   const search = new Search(run, view);
   const quiz = new Quiz(run, view, script, details);
-  diagram.onhover = showTip;
   view.onselect = (number) => {
     if (!quiz.isRunning) {
       if (number === null) details.welcome();

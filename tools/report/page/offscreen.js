@@ -21,7 +21,7 @@ export function offscreen(diagram, width, overrides) {
   layout.measure(width, scroller.clientHeight);
   const [top, bottom] = layout.height > MAX_HEIGHT ? partAtScreen(diagram, layout) : [0, layout.height];
   layout.arrows = layout.arrows.filter((arrow) => layout.crosses(arrow, top, bottom));
-  const idle = { selected: null, followed: new Set(), onselect() {}, onhover() {} };
+  const idle = { selected: null, followed: new Set(), onselect() {} };
   const own = { run, layout, top, bottom, isOffscreen: true, unlabelled: new Set() };
   return Object.assign(Object.create(Diagram.prototype), own, idle);
 }
