@@ -52,7 +52,6 @@ function compare(runs) {
     return new View(run, container, side ? "-b" : "");
   });
   const script = new PairedScript({ lines }, byId("lines"), (line) => go(line));
-  script.mark(differences.differing);
   let syncing = false;
   /** Runs a function that selects in one view, without the other following. */
   function alone(select) {

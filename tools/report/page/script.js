@@ -20,7 +20,6 @@ export class Script {
     this.select = select;
     this.others = others;
     this.current = null;
-    this.marked = new Set(); // indexes of highlighted lines
     this.isHidden = () => false; // whether the quiz hides a line's output
     this.spoilers = new Set(); // the comments that it hides besides those after such a line
     this.printed = null; // while printing: the {from, to} indexes of the lines, and a {note} if they are not all
@@ -111,9 +110,7 @@ export class Script {
   }
 
   item(line) {
-    const classes = [line === this.current ? "current" : "", this.marked.has(line.number) ? "marked" : ""]
-      .join(" ")
-      .trim();
+    const classes = [line === this.current ? "current" : "", line.isDifferent ? "marked" : ""].join(" ").trim();
     // A comment is one element, so that the browser can wrap it again for paper.
     const parts = isComment(line) ? [["comment", line.rows.map(([, text]) => text).join("\n")]] : line.rows;
     const inside = [
@@ -160,11 +157,6 @@ export class Script {
   hide(isHidden, spoilers) {
     this.spoilers = new Set(spoilers);
     this.isHidden = isHidden;
-    this.measure();
-  }
-
-  mark(positions) {
-    this.marked = new Set(positions);
     this.measure();
   }
 }
