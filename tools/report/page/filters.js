@@ -92,7 +92,6 @@ export class Filters {
     const isKnown = this.run.keys.includes(key);
     byId("no-key").hidden = isKnown || !key;
     this.layout.key = isKnown ? key : "";
-    this.view.stores.key = this.layout.key;
     this.apply();
   }
 
@@ -110,9 +109,7 @@ export class Filters {
   hideProcesses(names) {
     const { boxes } = this;
     for (const box of boxes) box.checked = !names.includes(box.dataset.process);
-    const hidden = new Set(boxes.flatMap((box, process) => (box.checked ? [] : [process])));
-    this.layout.hidden = hidden;
-    this.view.stores.hidden = hidden;
+    this.layout.hidden = new Set(boxes.flatMap((box, process) => (box.checked ? [] : [process])));
     this.apply();
   }
 }

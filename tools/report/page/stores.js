@@ -11,12 +11,11 @@ const MAX_LOSERS = 3; // siblings listed below a winner
 const FEW_KEYS = 3; // with more keys, only those of the selected event are shown until the table is expanded
 
 export class Stores {
-  constructor(run, container, select) {
+  constructor(run, layout, container, select) {
     this.run = run;
+    this.layout = layout; // it has the filters
     this.container = container;
     this.select = select;
-    this.hidden = new Set();
-    this.key = "";
     this.about = new Set(); // the writes that the selected event concerns
     this.askedKey = undefined; // the key of its put or get
     this.isOpen = false; // whether all keys are shown
@@ -24,15 +23,15 @@ export class Stores {
 
   /** Shows all stores as they were after an event. */
   show(number) {
-    const { run } = this;
+    const { run, layout } = this;
     const stores = run.storesAt(number);
     const running = run.runningAt(number);
-    const servers = run.servers.filter((server) => !this.hidden.has(server));
+    const servers = run.servers.filter((server) => !layout.hidden.has(server));
     const all = [...new Set([...stores.values()].flatMap((store) => [...store.keys()]))]
-      .filter((key) => !this.key || key === this.key || key === this.askedKey)
+      .filter((key) => !layout.key || key === layout.key || key === this.askedKey)
       .sort();
     if (!all.length) {
-      const missing = this.key && `No store has ${this.askedKey ?? this.key}.`;
+      const missing = layout.key && `No store has ${this.askedKey ?? layout.key}.`;
       this.container.replaceChildren(paragraph(missing || "The stores are empty."));
       return;
     }

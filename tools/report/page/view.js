@@ -19,7 +19,7 @@ export class View {
     this.onmoment = () => {};
     this.build(container, suffix);
     this.diagram = new Diagram(run, this.scroller, this.heads, this.canvas);
-    this.stores = new Stores(run, this.table, (number) => this.select(number));
+    this.stores = new Stores(run, this.diagram.layout, this.table, (number) => this.select(number));
     this.minimap = new Minimap(this.map, this.diagram);
     this.diagram.onselect = (number) => this.select(number);
     this.diagram.onlayout = () => {
