@@ -18,8 +18,8 @@ export function drawBars(diagram, layer, top, bottom) {
       ({ operation }) => describeOperation(run, operation),
       ({ number }) => diagram.onselect(number),
     );
-  const x = ({ operation, slot, slots }) => layout.x.get(operation.client) - 8 + (space * slot) / slots;
-  const width = ({ slots }) => Math.max(MIN_SIZE, space / slots - 2);
+  const x = ({ operation, slot, slots }) => layout.x.get(operation.client) - 8 + (space * slot) / slots.length;
+  const width = ({ slots }) => Math.max(MIN_SIZE, space / slots.length - 2);
   layer
     .selectAll("rect.bar")
     .data(bars, ({ number }) => number)
@@ -73,33 +73,23 @@ function barsOfStrip(diagram, top, bottom, space) {
   const crossing = diagram.bars.filter(({ begin, end }) => end >= top && begin <= bottom);
   const place = ({ operation, number, begin, end, slot, slots, markStyle }) =>
     begin < top && end > bottom
-      ? `${operation.client} ${Math.floor((space * slot) / slots / MIN_SIZE)} ${markStyle}`
+      ? `${operation.client} ${Math.floor((space * slot) / slots.length / MIN_SIZE)} ${markStyle}`
       : number;
   return [...new Map(crossing.map((bar) => [place(bar), bar])).values()];
 }
 
 /** Assigns slots to the bars of a lane, so that overlapping bars are side by side. */
 function sideBySide(bars) {
-  let cluster = [];
   let end = -Infinity;
-  const close = () => {
-    const slots = 1 + (d3.max(cluster, ({ slot }) => slot) ?? 0);
-    for (const bar of cluster) bar.slots = slots;
-    cluster = [];
-  };
-  let free = []; // slot -> the y at which it becomes free
+  let slots = []; // of the current group of overlapping bars: the y at which each becomes free
   for (const bar of d3.sort(bars, (one) => one.begin)) {
-    if (bar.begin >= end) {
-      close();
-      free = [];
-    }
-    const found = free.findIndex((height) => height <= bar.begin);
-    bar.slot = found < 0 ? free.length : found;
-    free[bar.slot] = bar.end;
+    if (bar.begin >= end) slots = [];
+    const found = slots.findIndex((height) => height <= bar.begin);
+    bar.slot = found < 0 ? slots.length : found;
+    bar.slots = slots;
+    slots[bar.slot] = bar.end;
     end = Math.max(end, bar.end);
-    cluster.push(bar);
   }
-  close();
 }
 
 function describeOperation(run, { name, is_write: isWrite, key, value, client, began, ended, asked, outcome }) {
