@@ -298,13 +298,16 @@ export class Diagram {
   drawLanes(layer, top, bottom) {
     const { run, layout } = this;
     const segments = [];
+    const deaths = [];
     for (const [lane, x] of layout.x) {
       const uptimes = run.uptimes.filter(({ process }) => process === lane);
       if (!uptimes.length) segments.push({ x, begin: 0, end: layout.height, dead: false });
       let end = null;
       for (const uptime of uptimes.filter(({ began }) => began <= run.limit)) {
         if (end !== null) segments.push({ x, begin: end, end: layout.y[uptime.began], dead: true });
-        end = uptime.ended === null || uptime.ended > run.limit ? layout.height : layout.y[uptime.ended];
+        const hasEnded = uptime.ended !== null && uptime.ended <= run.limit;
+        end = hasEnded ? layout.y[uptime.ended] : layout.height;
+        if (hasEnded && end >= top && end <= bottom) deaths.push(uptime);
         segments.push({ x, begin: layout.y[uptime.began], end, dead: false });
       }
     }
@@ -317,15 +320,9 @@ export class Diagram {
       .attr("x2", ({ x }) => x)
       .attr("y1", ({ begin }) => Math.max(begin, top))
       .attr("y2", ({ end }) => Math.min(end, bottom));
-    const isRevealed = ({ process, ended }) =>
-      ended !== null &&
-      ended <= run.limit &&
-      layout.x.has(process) &&
-      layout.y[ended] >= top &&
-      layout.y[ended] <= bottom;
     layer
       .selectAll("path")
-      .data(run.uptimes.filter(isRevealed))
+      .data(deaths)
       .join("path")
       .attr("class", "mark killed")
       .attr("d", d3.symbol(d3.symbolTimes, this.crowded ? 30 : 110)())
