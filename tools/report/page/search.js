@@ -38,7 +38,6 @@ export class Search {
     back.addEventListener("click", () => this.go(-1));
     forth.addEventListener("click", () => this.go(1));
     this.buttons = [back, forth];
-    this.search();
   }
 
   searchSoon() {
@@ -49,7 +48,7 @@ export class Search {
   /** Repeats the search, after a change of the query or the filters. */
   search() {
     clearTimeout(this.timer);
-    this.results = this.layout.marks ? findEvents(this.run, this.layout, this.field.value) : [];
+    this.results = findEvents(this.run, this.layout, this.field.value);
     for (const button of this.buttons) button.disabled = !this.results.length;
     this.showCount();
   }
@@ -67,6 +66,5 @@ export class Search {
     const from = this.view.diagram.selected ?? -1;
     const next = by > 0 ? d3.bisectRight(this.results, from) : d3.bisectLeft(this.results, from) - 1;
     this.view.select(this.results[(next + this.results.length) % this.results.length]);
-    this.showCount();
   }
 }
