@@ -33,7 +33,7 @@ from scripts.dev.measure import (
     run_script,
     timed_master,
 )
-from scripts.dev.scale_benchmarks import disk, scale_50, scale_200, scale_1000
+from scripts.dev.scale_benchmarks import scale_50, scale_200, scale_1000
 from scripts.dev.tool_benchmarks import SHAPES, measure_tool, usage
 from tools.report.builder import build_timeline
 
@@ -467,7 +467,6 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "memory": memory,
     "transfer": transfer,
     "recovery": recovery,
-    "disk": disk,
     "idle": idle,
     "delays": delays,
     "records": records,

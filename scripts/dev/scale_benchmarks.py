@@ -1,22 +1,16 @@
-"""Benchmarks of large clusters, large stores and the write-ahead log."""
+"""Benchmarks of large clusters."""
 
 import random
 import re
 import statistics
 import sys
-import tempfile
 import time
 from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
 
-from base.formats.delta import pack_delta
-from base.formats.messages import Operation
 from base.system import process_table
-from model import Model
 from scripts.dev.measure import Row, cluster, cpu_seconds, median, prints, puts, run_script, timed_master
-from storage import Storage
-from vector_clock import Replica
 
 CLIENTS = 1000
 """The id of the first client; the servers have smaller ones."""
@@ -143,43 +137,3 @@ def _run(script: str, servers: int) -> float:
     last = dict(line.split()[2:] for line in script.splitlines() if line.startswith("put "))
     store = "".join(f"{key}:{value}\n" for key, value in sorted(last.items()))
     return run_script(script, expected=store * servers)
-
-
-def disk() -> list[Row]:
-    """Measure file size and append latency over a million overwrites of 1,000 keys, using `Storage` directly."""
-    with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as data:
-        folder = Path(data, "server-0")
-        model = Model(Replica(0, 1))
-        storage = Storage(folder, 1)
-        if list(storage.recover().deltas):
-            raise AssertionError("a store that was never written is not empty")
-        storage.start(model)
-        worst, slowest, timestamp, encoded = 0.0, 0.0, 0, 0
-        for batch in range(10000):
-            operations = []
-            for number in range(100):
-                timestamp += 1
-                key = b"key%d" % ((batch * 100 + number) % 1000)
-                operations.append(Operation(key, b"value%011d" % timestamp, timestamp))
-            decision = model.decide(operations)
-            start = time.perf_counter()
-            storage.append(pack_delta(decision.writes), model)
-            slowest = max(slowest, time.perf_counter() - start)
-            model.commit(decision)
-            size = sum(path.stat().st_size for path in folder.iterdir())
-            if batch % 1000 == 10:  # from here on, all keys have values of one size
-                encoded = len(pack_delta(model.winners()))
-            if encoded:
-                worst = max(worst, size / (3 * encoded + (1 << 20)))
-        storage.close()
-    return [
-        Row(
-            "largest size of the files, 1,000,000 overwrites of 1,000 keys",
-            f"{worst:.2f} of the bound",
-            "3 × live data + 1 MiB",
-            worst,
-            "×",
-            1,
-        ),
-        Row("longest pause of an append", f"{slowest * 1e3:.1f} ms", "", slowest * 1e3, "ms"),
-    ]
