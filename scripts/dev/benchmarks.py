@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -34,7 +34,7 @@ from scripts.dev.measure import (
     timed_master,
 )
 from scripts.dev.scale_benchmarks import scale_50, scale_200, scale_1000
-from scripts.dev.tool_benchmarks import SHAPES, measure_tool, usage
+from scripts.dev.tool_benchmarks import SHAPES, measure_tool, prepare_report, usage
 from tools.report.builder import build_timeline
 
 
@@ -411,24 +411,14 @@ def many() -> list[Row]:
 
 
 OPERATIONS = 10_000
-FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "150")
 TRIES = 3
 
 
-def report() -> list[Row]:
+def report() -> Iterator[Row]:
     """Measure the HTML report of a long run with every kind of fault."""
-    return list(_rows())
-
-
-def _rows() -> Iterator[Row]:
     what = f"report of {OPERATIONS:,} operations"
     with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
-        trace, page = Path(folder, "trace"), Path(folder, "report.html")
-        options = ("--operations", str(OPERATIONS), "--servers", "6", "--clients", "8", *FAULTS)
-        command = [sys.executable, str(ROOT / "scripts" / "generate.py"), *options]
-        script = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-        run_script(script, "--gossip-interval=1", "--trace", str(trace))
-        command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(trace), "-o", str(page)]
+        command, page = prepare_report(Path(folder), OPERATIONS), Path(folder, "report.html")
         start = time.perf_counter()
         status, _, peak = usage(command)
         seconds = time.perf_counter() - start
@@ -451,7 +441,7 @@ def _load_seconds(page: Path) -> float:
         return milliseconds / 1000
 
 
-BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
+BENCHMARKS: dict[str, Callable[[], Iterable[Row]]] = {
     "distinct-puts": distinct_puts,
     "puts-16": puts_16,
     "puts-800": puts_800,

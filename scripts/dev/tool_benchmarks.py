@@ -104,7 +104,8 @@ def _check(folder: Path, size: int) -> list[str]:
     return _tool("check", folder / "history")
 
 
-def _report(folder: Path, size: int) -> list[str]:
+def prepare_report(folder: Path, size: int) -> list[str]:
+    """Trace a run with every kind of fault, and return the command that writes report.html into the folder."""
     faults = ("--partition-every=60", "--kill-every=60", "--move-every=30", "--stabilize-every=150")
     generate = _tool("generate", f"--operations={size}", "--servers=6", "--clients=8", *faults)
     script = subprocess.run(generate, capture_output=True, text=True, check=True).stdout
@@ -129,7 +130,7 @@ SHAPES = {
         Shape("twice {} stores in a row, line by line", _grade_row, 20, 30, status=1),
     ],
     "check": [Shape("{} puts to distinct keys", _check, 200_000, 50, megabytes=300)],
-    "report": [Shape("{} operations with faults", _report, 10_000, 50)],
+    "report": [Shape("{} operations with faults", prepare_report, 10_000, 50)],
 }
 """Tool -> its shapes. A shape's size fills the gap in its name."""
 
