@@ -184,35 +184,10 @@ def stabilize() -> list[Row]:
                 master.do(puts(10, 10, 16, 5))
                 some.append(master.do("stabilize") - master.do(""))
             ten[keys] = statistics.median(some)
-    rows.append(
-        Row(
-            "stabilize of 5 with nothing new, 100,000 keys",
-            f"{nothing[100000] * 1e3:.2f} ms",
-            "",
-            nothing[100000] * 1e3,
-            "ms",
-        )
-    )
-    rows.append(
-        Row(
-            "stabilize of 5 with nothing new, 100,000 keys, compared with 1,000",
-            f"{nothing[100000] * 1e3:.2f} ms",
-            f"{nothing[1000] * 1e3:.2f} ms",
-            nothing[100000] / nothing[1000],
-            "×",
-            1.5,
-        )
-    )
-    rows.append(
-        Row(
-            "stabilize of 5 with 10 new writes, 100,000 keys, compared with 1,000",
-            f"{ten[100000] * 1e3:.2f} ms",
-            f"{ten[1000] * 1e3:.2f} ms",
-            ten[100000] / ten[1000],
-            "×",
-            1.5,
-        )
-    )
+    for what, times in (("nothing new", nothing), ("10 new writes", ten)):
+        large, small = times[100000], times[1000]
+        name = f"stabilize of 5 with {what}, 100,000 keys, compared with 1,000"
+        rows.append(Row(name, f"{large * 1e3:.2f} ms", f"{small * 1e3:.2f} ms", large / small, "×", 1.5))
 
     def new_writes() -> float:
         with timed_master("--gossip-interval", "0") as master:
