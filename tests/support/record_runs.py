@@ -91,7 +91,7 @@ def run(
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
         printed = [*sheet.fill(reversed(results.items()))]
         meanwhile()
-        gradebook = Gradebook(students, 1) if "gradebook" in named else None
+        gradebook = Gradebook(students, test.settings.points) if "gradebook" in named else None
         is_own_upload = bool(students) and not users_files([students.path.resolve()])
         sheet, errors = grading.finish(results, gradebook, is_own_upload, lambda _: None)
     errors += outputs.write_streams(sheet)

@@ -628,6 +628,7 @@ def test_stopped_run_keeps_results() -> None:
     submit("in/bob right", "in/di right")
     entries = by_title(grade(finished=0).attention)
     assert marks() == FIRST | {"di": None} and [*entries] == ["di", "bob"]
+    assert "the run was stopped" in grade("in/ann").attention[0]
     submit("in/bob broken", "in/cy empty")
     entries = by_title(grade().attention)
     assert marks() == FIRST | {"cy": 0, "di": 1} and entries["cy"].startswith("empty, so the mark is 0")
@@ -1031,7 +1032,7 @@ def test_repeated_run_adds_no_pages() -> None:
 def test_one_program_has_no_record_and_replaces_no_marks_of_a_class() -> None:
     for _ in range(2):
         assert grade("in/ann", "csv json feedback", is_class=False).errors == []
-    assert records() == [] and "made_from" not in Path("marks.json").read_text()
+    assert [*Path().glob(".*")] == [] and "made from" not in Path("pages/ann.html").read_text()
     Path("marks.json").write_text("submission,score\n" * 4)
     CSV.write_text("notes")
     assert grade("in/ann", "csv json", is_class=False).errors == []
@@ -1273,6 +1274,13 @@ def test_version_1_that_was_copied_out_of_the_tests() -> None:
     assert marks() == {"Ann": 4, "Jo": 3, "Max": 3}
 
 
+def test_copy_of_version_1_beside_the_upload() -> None:
+    options = enter("without-csv")
+    os.rename("export.csv", "class.csv")
+    grade(outputs="csv gradebook", **options)
+    assert (marks(), uploaded()) == ({"Ann": 4, "Bob": 2}, ["4.00", "3.00"])
+
+
 def test_copy_of_version_1_ends_with_its_output() -> None:
     options = enter("without-csv")
     os.remove("upload.csv")
@@ -1288,7 +1296,7 @@ def test_version_1_with_a_moved_csv() -> None:
     shutil.copy(RECORD, "moved")
     edit('"time": 1', '"time": 2', Path(".marks.tap.record"))  # It has gone its own way.
     edit("^bob,2.0", "bob,3", Path("moved/marks.csv"))
-    grade(outputs="csv=moved/marks.csv", **options)
+    grade(outputs="csv=moved/marks.csv tap", **options)
     assert [row[1] for row in rows_of(Path("moved/marks.csv"))[2:]] == ["1.0", "3.0"]
     assert ".marks.tap.record" in records()
 
