@@ -163,7 +163,8 @@ def _copy_permissions(source: Path, target: Path) -> bool:
 
 
 def _permissions_of(path: Path) -> _Permissions:
-    status, acls = path.stat(), {}
+    status = path.stat()
+    acls: dict[str, bytes] = {}
     if sys.platform == "linux":
         with suppress(OSError):  # Not every file system has extended attributes.
             acls = {name: os.getxattr(path, name) for name in os.listxattr(path) if name.startswith("system.")}
