@@ -318,7 +318,9 @@ def test_commands_in_manual(tmp_path: Path) -> None:
             marks.write_text(re.sub(r"(?m)^ann,[^,]*", "ann,0", marks.read_text()))
         if command.endswith("--init"):  # The examples go on with another suite.
             assert "\nrereads.py," in (tmp_path / "marks.csv").read_text()  # although Ann was graded again
-            (tmp_path / "marks.csv").unlink()
+            assert (tmp_path / "upload.csv").read_text().endswith("Ann,103,0.00\nJo,104,10.00\n")
+            for output in ("marks.csv", "upload.csv"):
+                (tmp_path / output).unlink()
             shutil.rmtree(tmp_path / "pages")
         done = subprocess.run(
             launcher + command,
@@ -334,6 +336,5 @@ def test_commands_in_manual(tmp_path: Path) -> None:
         for path in tmp_path.glob("homework/tests/[0-9]*"):
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
-    assert (tmp_path / "upload.csv").read_text().endswith("Ann,103,0.00\nJo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()
