@@ -27,6 +27,7 @@ from pathlib import Path
 from base.environment import ROOT
 from base.system.text import NotTextError, clean, read_file, read_stream
 from checking.outcomes.plan import check_line_count
+from control.console.signals import deferred_signals
 from control.language.examples import example_names, script_path
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import capturing, check_replaceable, write_own
@@ -34,7 +35,7 @@ from control.settings import check_trace_folder
 from scripts import check, report
 from scripts.generate import add_options
 from tools.cli.shared import make_parser, run_main
-from tools.cli.stopping import SignalRelay, deferred_signals
+from tools.cli.stopping import SignalRelay
 from tools.report.paths import short_names
 from tools.workload import Workload, WorkloadPlan
 

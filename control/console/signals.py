@@ -2,6 +2,8 @@
 
 import signal
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import NoReturn
 
@@ -55,6 +57,16 @@ def install(interrupt: signal._HANDLER) -> None:
     for signum in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(signum) != signal.SIG_IGN:  # nohup stays in force
             signal.signal(signum, stop)
+
+
+@contextmanager
+def deferred_signals() -> Iterator[None]:
+    """Block SIGINT, SIGTERM and SIGHUP until the body has finished. The process must be single-threaded."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def block() -> None:

@@ -4,12 +4,12 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from types import FrameType
 from typing import NoReturn, Self
 
-from control.console.signals import SIGNALS
+from control.console.signals import SIGNALS, deferred_signals
 
 die_with_parent: Callable[[], None] | None = None
 with suppress(ImportError):  # Python can be built without ctypes
@@ -17,16 +17,6 @@ with suppress(ImportError):  # Python can be built without ctypes
 
 END_TIMEOUT_SECONDS = 5.0
 """The grace period between asking a master to stop, and SIGKILL."""
-
-
-@contextmanager
-def deferred_signals() -> Iterator[None]:
-    """Block SIGINT, SIGTERM and SIGHUP until the body has finished. The process must be single-threaded."""
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def try_to_die_with_parent() -> None:
