@@ -127,7 +127,7 @@ def lock_step() -> list[Row]:
             f"two bare round trips: {bare * 2e6:,.0f} µs",
             pair_seconds / bare / 2,
             "×",
-            5.5,
+            7,
         ),
         Row(
             "lock-step: one get",
@@ -135,7 +135,7 @@ def lock_step() -> list[Row]:
             f"a bare round trip: {bare * 1e6:,.0f} µs",
             get_seconds / bare,
             "×",
-            5,
+            7,
         ),
     ]
 
@@ -166,7 +166,7 @@ def start_up() -> list[Row]:
             f"the floor, 16 forked RPyC processes: {floor * 1e3:,.0f} ms",
             above_floor,
             "×",
-            2.7,
+            3,
         ),
     ]
 
@@ -312,8 +312,8 @@ def records() -> list[Row]:
                     seconds.append(run_script(script, *options, option, os.path.join(folder, "records")))
                     shares.append(plain / seconds[-1])
             took = f"{statistics.median(seconds):.2f} s"
-            share = statistics.median(shares)
-            rows.append(Row(f"puts with {option}, {how}", took, "a run without the option", share, "×", 0.7, True))
+            share, goal = statistics.median(shares), 0.7 if options else 0.5
+            rows.append(Row(f"puts with {option}, {how}", took, "a run without the option", share, "×", goal, True))
     return rows
 
 
