@@ -92,6 +92,8 @@ def test_quick_suite(tmp_path: Path) -> None:
     copy_sources(copy)
     for name in ("docs", "examples", "tests"):
         shutil.copytree(ROOT / name, copy / name, ignore=HIDDEN_OR_COMPILED, dirs_exist_ok=True)
+    stored = "tests/promises/stored"  # records of marks are hidden files
+    shutil.copytree(ROOT / stored, copy / stored, dirs_exist_ok=True)
     for pattern in ("Makefile", "pyproject.toml", "requirements*.txt", "*.md"):
         for file in ROOT.glob(pattern):
             shutil.copy2(file, copy)
