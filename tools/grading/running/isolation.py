@@ -113,8 +113,8 @@ def enter_with_network() -> None:
 
 def _unshare(*, user: bool, network: bool) -> None:
     """Enter new mount, PID and IPC namespaces, and optionally a user and a network namespace."""
-    if sys.platform != "linux":
-        raise OSError("namespaces need Linux")
+    if sys.platform != "linux" or not hasattr(os, "unshare"):
+        raise OSError("this Python has no os.unshare")
     uid, gid = os.geteuid(), os.getegid()
     optional = (os.CLONE_NEWUSER if user else 0) | (os.CLONE_NEWNET if network else 0)
     os.unshare(os.CLONE_NEWNS | os.CLONE_NEWPID | os.CLONE_NEWIPC | optional)
