@@ -1,9 +1,10 @@
 """Benchmarks of the workloads that are hard for batches: fail-overs, aborts, and other commands in between."""
 
 from collections.abc import Iterable
+from functools import partial
 from random import Random
 
-from scripts.dev.measure import Row, alternate, cluster, prints, puts, run_script
+from scripts.dev.measure import Row, cluster, compare_times, prints, puts, run_script
 
 CLIENTS = 5
 FIRST_CLIENT = 100
@@ -59,10 +60,8 @@ def interleaved_script(kind: str) -> str:
 
 
 def _compare(name: str, run: Run, baseline: Run, goal: float) -> Row:
-    slow, fast, ratio = alternate(
-        lambda: run_script(*run, "--gossip-interval=0"), lambda: run_script(*baseline, "--gossip-interval=0")
-    )
-    return Row(name, f"{slow:.2f} s", f"{fast:.2f} s", ratio, "×", goal)
+    first, second = (partial(run_script, *one, "--gossip-interval=0") for one in (run, baseline))
+    return compare_times(name, first, second, goal)
 
 
 def workloads() -> Iterable[tuple[str, Run, Run, float]]:

@@ -25,7 +25,9 @@ from scripts.dev.measure import (
     Row,
     alternate,
     cluster,
+    compare_times,
     cpu_seconds,
+    duration,
     median,
     prints,
     put_script,
@@ -47,9 +49,8 @@ def interpreters(count: int) -> float:
 
 
 def _whole_run(name: str, script: str, goal: float | None) -> list[Row]:
-    seconds, bare, ratio = alternate(lambda: run_script(script), lambda: interpreters(16), 7)
-    baseline = f"16 bare interpreters: {bare * 1e3:,.0f} ms"
-    return [Row(f"{name}: whole run", f"{seconds * 1e3:,.0f} ms", baseline, ratio, "×", goal)]
+    name = f"{name}: whole run, against 16 bare interpreters"
+    return [compare_times(name, partial(run_script, script), partial(interpreters, 16), goal, 7)]
 
 
 def distinct_puts() -> list[Row]:
@@ -75,20 +76,15 @@ def mixed() -> list[Row]:
     )
 
 
-def long_script() -> list[Row]:
+def long_script() -> Iterator[Row]:
     """Measure the CPU time of a batched put and get, summed over all processes."""
-    rows = []
-    fill = "v" * 16
-    for name, line, goal in (("put", f"put 100 key%d {fill}", 9), ("get", "get 100 key%d", 10)):
-        found, bares = [], []
-        for _ in range(3):
-            bares.append(bare_cpu_seconds(line.encode()))
-            found.append(sum(_cpu_of_each(line.replace("100", "%d", 1)).values()))
-        ratio = statistics.median(each / bare for each, bare in zip(found, bares, strict=True))
-        cost, bare = (f"{statistics.median(column) * 1e6:.1f} µs" for column in (found, bares))
-        baseline = f"the same data in one bare process: {bare}"
-        rows.append(Row(f"a {name} in a long script: CPU of all processes", cost, baseline, ratio, "×", goal))
-    return rows
+
+    def total(line: str) -> float:
+        return sum(_cpu_of_each(line.replace("100", "%d", 1)).values())
+
+    for command, line, goal in (("put", f"put 100 key%d {'v' * 16}", 9), ("get", "get 100 key%d", 10)):
+        name = f"a {command} in a long script: CPU of all processes, against one bare process"
+        yield compare_times(name, partial(total, line), partial(bare_cpu_seconds, line.encode()), goal, 3)
 
 
 def _cpu_of_each(line: str, count: int = 200_000) -> dict[str, float]:
@@ -101,7 +97,7 @@ def _cpu_of_each(line: str, count: int = 200_000) -> dict[str, float]:
         return {kind: (cpu_seconds(pids) - before[kind]) / count for kind, pids in kinds.items()}
 
 
-def lock_step() -> list[Row]:
+def lock_step() -> Iterator[Row]:
     pairs, gets, bares = [], [], []
     for _ in range(5):
         bares.append(bare_put_seconds(16))
@@ -119,56 +115,19 @@ def lock_step() -> list[Row]:
                 get.append(time.perf_counter() - middle)
         pairs.append(statistics.median(pair))
         gets.append(statistics.median(get))
-    bare, pair_seconds, get_seconds = map(statistics.median, (bares, pairs, gets))
-    return [
-        Row(
-            "lock-step: put and get of a key",
-            f"{pair_seconds * 1e6:,.0f} µs",
-            f"two bare round trips: {bare * 2e6:,.0f} µs",
-            pair_seconds / bare / 2,
-            "×",
-            7,
-        ),
-        Row(
-            "lock-step: one get",
-            f"{get_seconds * 1e6:,.0f} µs",
-            f"a bare round trip: {bare * 1e6:,.0f} µs",
-            get_seconds / bare,
-            "×",
-            7,
-        ),
-    ]
+    trip, both, one = map(statistics.median, (bares, pairs, gets))
+    name = "lock-step: a put and a get, against two bare round trips"
+    yield Row(name, duration(both), duration(2 * trip), both / trip / 2, "×", 7)
+    yield Row("lock-step: one get, against a bare round trip", duration(one), duration(trip), one / trip, "×", 7)
 
 
-def start_up() -> list[Row]:
-    seconds, bare, ratio = alternate(lambda: run_script(put_script(40, 40, 16)), lambda: interpreters(16), 7)
-    empty, two, _ = alternate(lambda: run_script(""), lambda: interpreters(2), 15)
-    short, floor, above_floor = alternate(lambda: run_script(put_script(20, 20, 16)), floor_seconds, 31)
-    return [
-        Row(
-            "an empty script",
-            f"{empty * 1e3:.1f} ms",
-            f"two bare interpreters: {two * 1e3:.1f} ms",
-            (empty - two) * 1e3,
-            "ms more",
-        ),
-        Row(
-            "start 5 servers, 5 clients, 40 puts, stabilize, print, exit",
-            f"{seconds * 1e3:,.0f} ms",
-            f"16 bare interpreters: {bare * 1e3:,.0f} ms",
-            ratio,
-            "×",
-            1.2,
-        ),
-        Row(
-            "start 5 servers, 5 clients, 20 puts, stabilize, print, exit",
-            f"{short * 1e3:,.0f} ms",
-            f"the floor, 16 forked RPyC processes: {floor * 1e3:,.0f} ms",
-            above_floor,
-            "×",
-            3,
-        ),
-    ]
+def start_up() -> Iterator[Row]:
+    yield from _whole_run("40 puts, stabilize, print", put_script(40, 40, 16), 1.2)
+    empty, two, _ = alternate(partial(run_script, ""), partial(interpreters, 2), 15)
+    name = "an empty script, against two bare interpreters"
+    yield Row(name, duration(empty), duration(two), (empty - two) * 1e3, "ms more")
+    name = "20 puts, stabilize, print: whole run, against 16 forked RPyC processes"
+    yield compare_times(name, partial(run_script, put_script(20, 20, 16)), floor_seconds, 3, 31)
 
 
 def stabilize() -> list[Row]:
@@ -236,7 +195,7 @@ def memory() -> list[Row]:
     return [Row("memory of 100,000 keys with 16-byte values", f"{megabytes:.0f} MB", "", megabytes, "MB", 100)]
 
 
-def transfer() -> list[Row]:
+def transfer() -> Iterator[Row]:
     """Measure the time and peak memory of replicating 200 MB to a new server."""
     with timed_master("--gossip-interval", "0") as master:
         master.do("joinServer 0\njoinClient 99 0\njoinClient 100 0")
@@ -249,17 +208,9 @@ def transfer() -> list[Row]:
         seconds = master.do("stabilize")
         after = max(process_table.private_memory(sender), before), process_table.private_memory(receiver)
         peaks = [process_table.memory(sender, "VmHWM"), process_table.memory(receiver, "VmHWM")]
-    return [
-        Row("200 MB to a server that has just joined", f"{seconds:.1f} s", "", seconds, "s"),
-        Row(
-            "peak memory of sender and receiver of these 200 MB",
-            f"{max(peaks) / 1e6:.0f} MB",
-            f"at rest {max(after) / 1e6:.0f} MB",
-            max(peaks) / max(after),
-            "×",
-            1.5,
-        ),
-    ]
+    yield Row("200 MB to a server that has just joined", f"{seconds:.1f} s", "", seconds, "s")
+    name, peak, rest = "peak memory of sender and receiver of these 200 MB", max(peaks) / 1e6, max(after) / 1e6
+    yield Row(name, f"{peak:.0f} MB", f"at rest {rest:.0f} MB", peak / rest, "×", 1.5)
 
 
 def recovery() -> list[Row]:
@@ -320,7 +271,7 @@ def records() -> list[Row]:
 SCRIPTS = 250
 
 
-def programs() -> list[Row]:
+def programs() -> Iterator[Row]:
     """Measure `import daadkvs`, starting a `Run`, and its gets."""
 
     def imported() -> float:
@@ -336,7 +287,9 @@ def programs() -> list[Row]:
 
     imported()  # compiles it
     milliseconds = median(imported, 9) * 1e3
-    seconds, plain, ratio = alternate(started, lambda: run_script(cluster(5, 5)), 7)
+    yield Row("import daadkvs", f"{milliseconds:.1f} ms", "", milliseconds, "ms")
+    name = "a Run with 5 servers, 5 clients, start and stop, against ./master"
+    yield compare_times(name, started, partial(run_script, cluster(5, 5)), 1.3, 7)
     with daadkvs.Run(gossip_interval=0, trace=False) as run:
         run.script(cluster(5, 5) + "put 100 k v\n")
 
@@ -347,18 +300,7 @@ def programs() -> list[Row]:
             return 1000 / (time.perf_counter() - start)
 
         rate = median(gets)
-    return [
-        Row("import daadkvs", f"{milliseconds:.1f} ms", "", milliseconds, "ms"),
-        Row(
-            "a Run with 5 servers, 5 clients, start and stop",
-            f"{seconds * 1e3:.0f} ms",
-            f"./master: {plain * 1e3:.0f} ms",
-            ratio,
-            "×",
-            1.3,
-        ),
-        Row("gets through a Run, one at a time", f"{rate:,.0f}/s", "", rate, "/s"),
-    ]
+    yield Row("gets through a Run, one at a time", f"{rate:,.0f}/s", "", rate, "/s")
 
 
 def _short_script(rng: random.Random) -> str:

@@ -1,21 +1,19 @@
 """What it costs to replicate writes that conflict."""
 
+from collections.abc import Iterator
 from functools import partial
 
-from scripts.dev.measure import Row, TimedMaster, alternate, cluster, cpu_seconds, puts, timed_master
+from scripts.dev.measure import Row, TimedMaster, cluster, compare_times, cpu_seconds, puts, timed_master
 
 SIBLING_PUTS = 4000
 """How many puts each stabilize of `siblings` replicates, whatever the number of servers."""
 
 
-def siblings() -> list[Row]:
+def siblings() -> Iterator[Row]:
     """Compare the servers' CPU time per replicated write when all of them write the same keys, and when none do."""
-    rows = []
     for servers in (10, 36, 80):
-        conflict, plain, ratio = alternate(partial(_replicate, servers, True), partial(_replicate, servers, False), 3)
         name = f"a replicated write that conflicts, against one that doesn't; {servers} servers whose clocks all differ"
-        rows.append(Row(name, f"{conflict * 1e6:.1f} µs", f"{plain * 1e6:.1f} µs", ratio, "×", 1.5))
-    return rows
+        yield compare_times(name, partial(_replicate, servers, True), partial(_replicate, servers, False), 1.5, 3)
 
 
 def _replicate(servers: int, conflicts: bool) -> float:

@@ -8,12 +8,13 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from importlib.util import find_spec
 from typing import NamedTuple
 
 from scripts.dev.lab import why_no_lab
 from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
-from scripts.dev.measure import Row, TimedMaster, alternate, cluster, median, prints, puts, run_script, timed_master
+from scripts.dev.measure import Row, TimedMaster, cluster, compare_times, median, prints, puts, run_script, timed_master
 
 
 class Place(NamedTuple):
@@ -41,14 +42,8 @@ def _hosts(count: int, with_dask: bool = False) -> Iterator[Place]:
         yield Place(made.prefix, tuple(made.options))
 
 
-def _compare(lab: Place, measure: Callable[[Place], float], times: int = 5) -> tuple[float, float, float]:
-    """Alternate between the hosts and one machine. Return both medians and the median ratio."""
-    return alternate(lambda: measure(lab), lambda: measure(LOCAL), times)
-
-
-def _ratio_row(name: str, lab: Place, measure: Callable[[Place], float], goal: float, times: int = 5) -> Row:
-    remote, local, ratio = _compare(lab, measure, times)
-    return Row(name, f"{remote * 1e3:,.2f} ms", f"one machine: {local * 1e3:,.2f} ms", ratio, "×", goal)
+def _ratio_row(name: str, lab: Place, measure: Callable[[Place], float], goal: float | None, times: int = 5) -> Row:
+    return compare_times(f"{name}, against one machine", partial(measure, lab), partial(measure, LOCAL), goal, times)
 
 
 @contextmanager
@@ -100,12 +95,9 @@ def hosts() -> list[Row]:
 
 def _three_hosts(name: str, with_dask: bool) -> Iterator[Row]:
     with _hosts(3, with_dask) as lab:
-        remote, local, _ = _compare(lab, _first_answer)
-        yield Row(f"{name}: first answer of 5 servers", f"{remote:.2f} s", f"one machine: {local:.2f} s", remote, "s")
+        yield _ratio_row(f"{name}: first answer of 5 servers", lab, _first_answer, None)
         yield _ratio_row(f"{name}: one get", lab, _get, 2.5)
-        remote, local, ratio = _compare(lab, _batched_puts)
-        rate, baseline = f"{20000 / remote:,.0f}/s", f"one machine: {20000 / local:,.0f}/s"
-        yield Row(f"{name}: 20,000 puts of 16 bytes, batched", rate, baseline, 1 / ratio, "×", 0.5, at_least=True)
+        yield _ratio_row(f"{name}: 20,000 puts of 16 bytes, batched", lab, _batched_puts, 2)
         yield _ratio_row(f"{name}: stabilize of 5 with 4,000 new writes of 800 bytes", lab, _stabilize, 2)
         yield _ratio_row(f"{name}: stabilize of 5 with 10 new writes", lab, _few_new, 2)
 

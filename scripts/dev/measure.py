@@ -139,6 +139,21 @@ def alternate(
     return one, other, statistics.median(measured / base for measured, base in pairs)
 
 
+def compare_times(
+    name: str, measure: Callable[[], float], baseline: Callable[[], float], goal: float | None, times: int = 5
+) -> Row:
+    """Alternate two measurements in seconds, and return the row of their ratio."""
+    seconds, base, ratio = alternate(measure, baseline, times)
+    return Row(name, duration(seconds), duration(base), ratio, "×", goal)
+
+
+def duration(seconds: float) -> str:
+    """Format a duration in the unit that suits it."""
+    if seconds >= 1:
+        return f"{seconds:.2f} s"
+    return f"{seconds * 1e3:.1f} ms" if seconds >= 1e-3 else f"{seconds * 1e6:.1f} µs"
+
+
 def cpu_seconds(pids: list[int]) -> float:
     """Return the total CPU time of these processes.
 

@@ -11,12 +11,11 @@ from functools import partial
 from pathlib import Path
 
 from scripts.dev.driver import ROOT, MasterProcess, wait_until
-from scripts.dev.measure import Row, alternate, cluster, prints, puts, restart_script, run_script, timed_master
+from scripts.dev.measure import Row, cluster, compare_times, prints, puts, restart_script, run_script, timed_master
 
 
 def _ratio[T](name: str, measure: Callable[[T], float], workload: T, baseline: T, goal: float, times: int = 3) -> Row:
-    slow, fast, ratio = alternate(lambda: measure(workload), lambda: measure(baseline), times)
-    return Row(name, f"{slow:.2f} s", f"{fast:.2f} s", ratio, "×", goal)
+    return compare_times(name, partial(measure, workload), partial(measure, baseline), goal, times)
 
 
 def snapshot_recovery() -> list[Row]:
