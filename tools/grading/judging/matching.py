@@ -59,14 +59,16 @@ def match(
     free: bool = False,
     finished: bool = True,
     guess: Iterable[int] = (),
+    only_flawless: bool = False,
 ) -> Matched:
     """Assign lines to questions. With *free*, a store may be in any order. *finished* means that the program exited.
 
-    *guess* is where the answers probably end. The better it is, the less is searched.
+    *guess* is where the answers probably end. The better it is, the less is searched. With *only_flawless*, nothing but
+    an assignment without faults is searched for, so a wrong output may not get its best one.
     """
     spans = _in_place(printed, allowed, free)
     if spans is None:
-        spans = _Aligner(questions, printed, allowed, free, finished).best(guess)
+        spans = _Aligner(questions, printed, allowed, free, finished).best(guess, only_flawless)
     return divide(questions, printed, allowed, spans, finished)
 
 
@@ -260,11 +262,13 @@ class _Aligner:
         is_wrong = [bool(key) and line not in correct for key, line in printed]  # wherever it stands
         self._wrong_lines = [*accumulate(is_wrong[::-1], initial=0)][::-1]  # from each line to the end
 
-    def best(self, guess: Iterable[int]) -> list[Span]:
+    def best(self, guess: Iterable[int], only_flawless: bool) -> list[Span]:
         """Return the spans that give the best mark."""
         steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._offsets) // 100)
         limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))
         alignment = self._follow(iter(guess))
+        if only_flawless:  # Every fault costs more than 1, so the search drops all alignments that have one.
+            alignment = alignment._replace(cost=min(alignment.cost, 1))
         while True:
             alignment, dropped = self._search(limit, alignment)
             limit *= 10

@@ -26,7 +26,7 @@ from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import RERUN, Mark, compare_output, failed_mark
+from tools.grading.judging.marking import RERUN, Mark, failed_mark, is_correct
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.output_faults import check_output, is_valid, with_right_answers
 from tools.grading.judging.witness import all_reads, find_witness
@@ -128,9 +128,9 @@ class PrefixSearch:
         case = self._case.start(length)
         if not self._original.stdout.startswith(run.stdout):
             return True
-        if not self._checks_guarantees:
-            return not compare_output(case, RunResult(run.stdout, b"", "ended")).correct
         output = ParsedOutput(case, run.stdout)
+        if not self._checks_guarantees:
+            return not is_correct(case, output)
         return bool(output.noise) or not is_valid(case, output.answers)
 
     def _measure(self, line: int) -> Rerunning[ParsedOutput | None]:

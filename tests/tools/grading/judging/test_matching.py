@@ -11,9 +11,9 @@ from support.cases import CORRECT, SCRIPT, case, marked, small_script, wrong_lin
 
 from checking.outcomes.analysis import outcomes
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import Mark, mark
+from tools.grading.judging.marking import Mark, is_correct, mark
 from tools.grading.judging.matching import match
-from tools.grading.judging.output import with_keys
+from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.running.program import RunResult
 
 QUIET = b"joinServer 0\njoinClient 5 0\nput 5 a x"
@@ -155,6 +155,25 @@ def test_every_correct_output_works_without_keys() -> None:
         for stdout in outcomes(script, limit=10).stdouts:
             bare = b"\n".join(line.partition(b":")[2] for line in stdout.splitlines())
             assert mark(test, RunResult(bare, b"", "ended")).correct, (script, bare)
+
+
+@pytest.mark.parametrize("settings", [{}, {"order": "free"}], ids=["sorted", "free"])
+def test_quick_check_agrees_with_the_mark(settings: dict) -> None:
+    """Gossip decides how long these stores are, so even a correct output may have to be aligned."""
+    verdicts = set()
+    for seed in range(12):
+        rng = Random(seed)
+        script = small_script(rng, 2, (b"a", b"b")) + b"\nprintStore 1\nprintStore 0\nprintStore 1"
+        test = case(script, **settings)
+        for stdout in outcomes(script, limit=5).stdouts:
+            lines = stdout.splitlines()
+            at = rng.randrange(len(lines) + 1)
+            head, tail = lines[:at], lines[at:]
+            for changed in (lines, head + tail[1:], head + tail[:1] + tail, head + tail[::-1], [*head, b"hi", *tail]):
+                output = b"\n".join(changed)
+                verdicts.add(verdict := is_correct(test, ParsedOutput(test, output)))
+                assert verdict == mark(test, RunResult(output, b"", "ended")).correct, (script, output)
+    assert verdicts == {True, False}
 
 
 def test_answers_before_a_timeout_count() -> None:
