@@ -73,6 +73,8 @@ class PrefixSearch:
         """Measure the last answer of a failing prefix, and the earlier ones that it seems to contradict."""
         case = self._case
         guesses = [case.numbers.index(one.line) + offset for one in self.mark.differences[:2] for offset in (1, 0)]
+        if ParsedOutput(case, self._original.stdout.partition(b"\n")[0]).noise:
+            guesses.insert(0, 0)  # The first line may be a banner, which even the empty script shows.
         length = yield from self._bisect(self._differs_or_fails, guesses)
         if not (last := self._last_command(length)):
             return

@@ -162,7 +162,8 @@ def test_program_that_prints_nothing() -> None:
 
 
 def test_line_before_the_first_command_is_blamed_on_none() -> None:
-    assert not located(explained(GETS, lambda _: RunResult(b"ready\n", b"", "ended"))[0])
+    result, runs = explained(GETS, lambda _: RunResult(b"ready\n", b"", "ended"))
+    assert not located(result) and runs == 1
 
 
 def test_invalid_line_is_not_blamed() -> None:
