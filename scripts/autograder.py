@@ -25,7 +25,7 @@ from base.system.output_file import write_file
 from base.system.text import read_file
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable, write_own
-from tools.cli.shared import at_least, make_parser, minutes, run_main, show_progress
+from tools.cli.shared import at_least, fail, make_parser, minutes, print_messages, run_main, show_progress
 from tools.grading.gradescope.pack import deadline, pack
 from tools.grading.gradescope.schedule import longest_run, longest_time
 from tools.grading.judging.suite import Suite, SuiteError, read_suite
@@ -57,10 +57,9 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         check_outputs([output], inputs=[options.requirements, options.tests, *inputs])
         if not options.output:
             check_replaceable([output], "name a file with -o")
-        _report("warning", [*suite.warnings, *_check_time(suite, options.total_time)])
+        print_messages("warning", [*suite.warnings, *_check_time(suite, options.total_time)])
     except (SuiteError, OutputError) as error:
-        _report("error", str(error).splitlines())
-        return 2
+        return fail(str(error))
     cases, rules = suite.cases, suite.rules_of("", options.master)
     explained = []
     for number, case in enumerate(cases, 1):
@@ -96,11 +95,6 @@ def _check_time(suite: Suite, total_seconds: float) -> list[str]:
     if (total := longest_time(suite.cases)) > seconds:
         return [f"a program that is slow in most tests may need {total:.0f} s, {advice}"]
     return []
-
-
-def _report(severity: str, messages: Sequence[str]) -> None:
-    for message in messages:
-        print(f"{severity}: {printable(message, 1000)}", file=sys.stderr)
 
 
 def _limits(options: argparse.Namespace) -> Limits:

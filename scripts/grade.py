@@ -37,7 +37,7 @@ from base.system.process_table import HAS_PROC
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
-from tools.cli.shared import at_least, between, make_parser, need, run_main, show_progress
+from tools.cli.shared import at_least, between, fail, make_parser, need, print_messages, run_main, show_progress
 from tools.grading.intake.archives import SUFFIXES as ARCHIVES
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
@@ -79,7 +79,7 @@ from tools.grading.running.workers import Workers
 
 MIB = 1 << 20
 
-_MAX_MESSAGE_LENGTH = 1000
+_MAX_NOTE_LENGTH = 1000
 
 _TEST_FILE = re.compile(r"^tests\.toml$|[._-](out|output|ans|answers?|expected)(\.[a-z]+)?$", re.IGNORECASE)
 
@@ -114,35 +114,35 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         show_progress("")
         return 128 + stop.signum
     except (OutputError, SuiteError, RosterError, SubmissionError) as error:
-        return _fail(str(error))
+        return fail(str(error))
     except Exception as error:
-        return _fail(exit_message(error))
+        return fail(exit_message(error))
 
 
 def _run(options: argparse.Namespace) -> int:
     if not HAS_PROC:
-        return _fail("grading requires Linux, because it uses /proc to find the processes that a program starts")
+        return fail("grading requires Linux, because it uses /proc to find the processes that a program starts")
     if options.user and (problem := user_problem(options.user)):
-        return _fail(problem)
+        return fail(problem)
     if missing := [path for path in options.submissions if not os.path.lexists(path)]:
-        return _fail("\n".join(f"{path}: no such submission" for path in missing))
+        return fail("\n".join(f"{path}: no such submission" for path in missing))
     options.python = options.python and choose_python(options.python)
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
     _check_outputs(options, suite)
-    _report("error", suite.problems)
-    _report("warning", suite.warnings)
+    print_messages("error", suite.problems)
+    print_messages("warning", suite.warnings)
     if not options.is_class and not options.master:
-        return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
+        return fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
     if options.gradebook and suite.problems:
-        return _fail("--gradebook needs the whole suite; correct the errors above")
+        return fail("--gradebook needs the whole suite; correct the errors above")
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
     stamp = stamp_of(options.tests, options.only, suite.cases)
     outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, options.roster, suite.problems)
     if outputs.csv:
         check_csv_place(outputs.csv, [options.tests, *options.submissions])
     waiting = [f"{options.csv}: waiting for another run that writes to it"]
-    with locked(outputs.csv, lambda: _report("note", waiting)) if outputs.csv else nullcontext():
+    with locked(outputs.csv, lambda: print_messages("note", waiting)) if outputs.csv else nullcontext():
         return _grade_and_write(options, suite, outputs)
 
 
@@ -169,8 +169,9 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
         run.check(sheet)
         submissions = _prepare_class(options, suite, workers, sheet, due) if options.submissions else due
         ungraded = _errors(submissions, [(one.problem, one.fault) for one in submissions], workers.folder)
-        _report("error", ungraded)
-        _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
+        print_messages("error", ungraded)
+        unmatched = (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched)
+        print_messages("warning", unmatched)
         results: dict[int, RecordedResult] = {}
         try:
             _grade(options, submissions, sheet, workers, results)
@@ -183,11 +184,11 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
 
     finished = [submissions[at] for at in sorted(results)]
     errors = _errors(finished, [(one.problem, one.fault) for _, one in sorted(results.items())], workers.folder)
-    _report("error", (error for error in errors if error not in ungraded))
+    print_messages("error", (error for error in errors if error not in ungraded))
     sheet, write_errors = run.finish(results, gradebook, is_own_upload, show_progress)
     signals.install(signals.stop)
     write_errors += outputs.write_streams(sheet)
-    _report("error", write_errors)
+    print_messages("error", write_errors)
     if not isinstance(stopped, Exception):
         attention = sheet.attention(run.current_digest, not (_prints_text(options) and options.is_class))
         _print_closing_notes(options, suite, sheet.gradebook, workers.notes, attention)
@@ -252,7 +253,7 @@ def _prepare_class(
         return next((name for name in names if name in suite.exceptions), submission.name)
 
     unused = suite.exceptions.keys() - map(table_of, sheet.submissions)
-    _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
+    print_messages("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
     submissions = [replace(one, rules=suite.rules_of(table_of(one), options.master)) for one in due]
     submissions = prepare(submissions, workers, _limits(options), options.python)
     if len(submissions) == 1 and submissions[0].problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
@@ -310,7 +311,7 @@ def _print_closing_notes(
         ]
         lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
-    lines = [printable(line, _MAX_MESSAGE_LENGTH) for line in lines]
+    lines = [printable(line, _MAX_NOTE_LENGTH) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:
@@ -323,16 +324,6 @@ def _prints_text(options: argparse.Namespace) -> bool:
 
 def _limits(options: argparse.Namespace) -> Limits:
     return Limits(memory=options.memory * MIB, processes=options.processes, output=options.output * MIB)
-
-
-def _fail(message: str) -> int:
-    _report("error", message.splitlines())
-    return 2
-
-
-def _report(severity: str, messages: Iterable[str]) -> None:
-    for message in messages:
-        print(f"{severity}: {printable(message, _MAX_MESSAGE_LENGTH)}", file=sys.stderr)
 
 
 # -- options ------------------------------------------------------------------------------------------------

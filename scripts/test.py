@@ -30,7 +30,7 @@ from typing import Any, NamedTuple
 from base.system.display import listed, printable
 from control.console import signals
 from control.output_paths import OutputError
-from tools.cli.shared import at_least, between, make_parser, run_main
+from tools.cli.shared import at_least, between, fail, make_parser, run_main
 from tools.grading.bug_search.report import SearchReport, hide_progress
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.saving import check_folder
@@ -86,15 +86,15 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     except signals.Stop as stop:  # before or after the search
         return 128 + stop.signum
     except (SuiteError, SettingError, SubmissionError, OutputError) as error:
-        return _fail(str(error).replace(GUARANTEES_ADVICE, ", or omit --strict"))
+        return fail(str(error).replace(GUARANTEES_ADVICE, ", or omit --strict"))
     except CannotRunError as error:
         summary, *output = str(error).split("\n")
-        status = _fail(f"the program can't be run: {summary}")
+        status = fail(f"the program can't be run: {summary}")
         for line in output:
             print(line, file=sys.stderr)
         return status
     except Exception as error:
-        return _fail(exit_message(error))
+        return fail(exit_message(error))
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -120,7 +120,7 @@ def _run(options: argparse.Namespace) -> int:
         if line:
             print(line)
     if report.save_error:
-        return _fail(report.save_error)
+        return fail(report.save_error)
     if report.failures and stopped_by in (0, signal.SIGINT):
         return 1
     return 128 + stopped_by if stopped_by else 0
@@ -302,12 +302,6 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
             raise CannotRunError("\n  ".join([f"{program.problem}. End of its output:", *lines[-_BUILD_LINES:]]))
         raise CannotRunError(program.problem)
     return program
-
-
-def _fail(message: str) -> int:
-    for line in message.splitlines():
-        print(f"error: {printable(line, 1000)}", file=sys.stderr)
-    return 2
 
 
 if __name__ == "__main__":

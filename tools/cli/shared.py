@@ -14,17 +14,20 @@ import sys
 import textwrap
 import threading
 import webbrowser
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import Any, NoReturn
 
 from base.environment import IS_CHECKOUT, ROOT
+from base.system.display import printable
 from base.system.foreground import is_in_foreground
 
 _WITHOUT_MAKE = "python3 -m daadkvs"
 
 _SLOW_SECONDS = 2.0
+
+_MAX_MESSAGE_LENGTH = 1000
 
 
 def called() -> str:
@@ -108,6 +111,18 @@ def output_gone(error: OSError) -> int:
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # keep Python from reporting it again at exit
     if not isinstance(error, BrokenPipeError):
         print(f"error: standard output: {error.strerror}", file=sys.stderr)
+    return 2
+
+
+def print_messages(severity: str, messages: Iterable[str]) -> None:
+    """Print each message as one line on stderr, escaped and shortened, after a *severity* such as "warning"."""
+    for message in messages:
+        print(f"{severity}: {printable(message, _MAX_MESSAGE_LENGTH)}", file=sys.stderr)
+
+
+def fail(message: str) -> int:
+    """Print each line of a message as an error, and return the exit status 2."""
+    print_messages("error", message.splitlines())
     return 2
 
 
