@@ -14,7 +14,7 @@ A write hides the mistakes in earlier writes to its key. So one client only read
 have a single write. A read hides mistakes too, by advancing its client's clock, so another client only writes.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from random import Random
 
@@ -143,7 +143,7 @@ class _DenseWriter(ScriptBuilder):
         self._link([*pairwise(chain)])
         self._move(writer := self._any(self._writers), chain[0])
         last = next(command for command in reversed(self._script) if command.value)
-        self._get(writer, [last.key])
+        self._get_keys(writer, [last.key])
         self._put(writer, last.key, self._put(writer, last.key, last.value if rng.random() < 0.7 else b""))
         self._stabilize()
         self._check_version(writer, chain[-1])
@@ -159,7 +159,7 @@ class _DenseWriter(ScriptBuilder):
         if len(others) > 2 and self._rng.random() < 0.6:
             self._add("killServer", others[-1])
         for client in self._writers:
-            self._get(client, self._keys[:1])
+            self._get_keys(client, self._keys[:1])
             self._put(client, self._any_other_key())
         self._stabilize()
         self._check_sessions()
@@ -172,8 +172,7 @@ class _DenseWriter(ScriptBuilder):
             self._put(client, key := self._rng.choice(self._keys))
             self._add("killServer", server := self._any(self._network.servers_of(client)))
             self._revive(server, self._last_written(2))
-            self._move(client, self._any(self._network.running))
-            self._get(client, [key])
+            self._read_on(client, self._any(self._network.running), [key])
 
     def _revive(self, server: int, keys: Sequence[bytes]) -> None:
         """Start a killed server, and write these keys there before it can have caught up."""
@@ -190,7 +189,7 @@ class _DenseWriter(ScriptBuilder):
         for client in self._writers:
             if self._rng.random() < 0.6 or not self._network.servers_of(client):
                 self._move(client, self._other_server(client))
-            self._get(client, self._last_written(2, client))
+            self._get_keys(client, self._last_written(2, client))
         if self._count("stabilize") == 1 and not self._count("killServer") and self._rng.random() < 0.8:
             self._repeat_first_write()
         elif self._rng.random() < 0.8:
@@ -219,10 +218,6 @@ class _DenseWriter(ScriptBuilder):
         """Return the keys that this client, or any, wrote last, starting with the latest."""
         puts = (command for command in reversed(self._script) if command.value and command.key != _OLD_KEY)
         return [*dict.fromkeys(put.key for put in puts if client in (None, put.ids[0]))][:count]
-
-    def _get(self, client: int, keys: Iterable[bytes]) -> None:
-        for key in keys:
-            self._add("get", client, key=key)
 
     def _new_value(self) -> bytes:
         return b"v%d" % next(self._numbers)
@@ -254,37 +249,34 @@ class _DenseWriter(ScriptBuilder):
             self._print_stores()
         if rng.random() < 0.5:
             clients[0] = self._reader
-            self._move(self._reader, servers[0])
-            self._get(self._reader, keys)
+            self._read_on(self._reader, servers[0], keys)
         for route in (servers[::-1], servers)[: rng.choice((1, 2))]:
             for client, server in zip(clients, route, strict=True):
-                self._move(client, server)
-                self._get(client, keys)
+                self._read_on(client, server, keys)
 
     def _overwrite_blindly(self, server: int, witness: int, keys: Sequence[bytes]) -> None:
         """Have a client whose clock lags overwrite some keys. Another client reads them before and after."""
-        self._move(witness, server)
-        self._get(witness, keys)
+        self._read_on(witness, server, keys)
         self._move(self._blind_writer, server)
         for key in keys:
             self._put(self._blind_writer, key, self._new_value())
         self._add("printStore", server)
-        self._get(witness, keys)
+        self._get_keys(witness, keys)
 
     def _write(self) -> None:
         """Write some keys, with or without reading them before and after."""
         rng = self._rng
         client, keys = self._arrive(self._writers), self._some_keys()
         if rng.random() < 0.25:
-            self._get(client, self._some_keys())
+            self._get_keys(client, self._some_keys())
         for key in keys:
             for _ in range(rng.choice((1, 1, 1, 1, 2, 3))):
                 self._put(client, key)
         if rng.random() < 0.5:
-            self._get(client, keys)
+            self._get_keys(client, keys)
 
     def _read(self) -> None:
-        self._get(self._arrive(self._clients), self._some_keys())
+        self._get_keys(self._arrive(self._clients), self._some_keys())
 
     def _tour(self) -> None:
         """Have a client read the same keys on two or three servers, and again on the first."""
@@ -292,7 +284,7 @@ class _DenseWriter(ScriptBuilder):
         self._read_in_turn(client, self._shuffled_servers()[: self._rng.choice((2, 3))], keys)
 
     def _write_in_conflict(self) -> None:
-        """Write on two servers in one session, and concurrently on a third. The reader goes round all three.
+        """Write on two servers in one session, and concurrently on a third. Then read on the third and the first.
 
         An order that puts the concurrent write after the second and before the first has a cycle.
         """
@@ -304,9 +296,8 @@ class _DenseWriter(ScriptBuilder):
             for key in keys:
                 for _ in range(rng.choice((1, 1, 2))):
                     self._put(client, key)
-        for client, server in ((one, third), (one, first)):
-            self._move(client, server)
-            self._get(client, keys)
+        self._read_on(one, third, keys)
+        self._read_on(one, first, keys)
 
     def _write_twice(self) -> None:
         """Write the same value on two servers, perhaps with another in between, and read on the first."""
@@ -319,8 +310,7 @@ class _DenseWriter(ScriptBuilder):
         for key, value in zip(keys, values, strict=True):
             self._put(client, key, value)
         self._add("printStore", second)
-        self._move(client, first)
-        self._get(client, keys)
+        self._read_on(client, first, keys)
 
     def _write_back(self) -> None:
         """Write a value, another one elsewhere, and the first again. The reader sees the second value last.
@@ -332,14 +322,12 @@ class _DenseWriter(ScriptBuilder):
         second = self._any(self._network.running - {first})
         self._move(writer, first)
         value = self._put(writer, key, self._new_value())
-        self._move(self._reader, first)
-        self._get(self._reader, [key])
+        self._read_on(self._reader, first, [key])
         for server, written in ((second, self._new_value()), (first, value)):
             self._move(writer, server)
             self._put(writer, key, written)
         for server in (first, second):
-            self._move(self._reader, server)
-            self._get(self._reader, [key])
+            self._read_on(self._reader, server, [key])
 
     def _write_after_read(self) -> None:
         """Have a client overwrite, on another server, what it has written or read. It may read an old key between."""
@@ -348,12 +336,11 @@ class _DenseWriter(ScriptBuilder):
         self._move(client, server := self._any(self._network.servers_of(author)))
         for _ in range(3):
             self._put(author, key)
-        self._get(client, [key] * (client != author) + [_OLD_KEY] * (rng.random() < 0.6))
+        self._get_keys(client, [key] * (client != author) + [_OLD_KEY] * (rng.random() < 0.6))
         self._move(client, self._other_server(client))
-        self._get(client, [key] * (rng.random() < 0.5))
+        self._get_keys(client, [key] * (rng.random() < 0.5))
         self._put(client, key, self._new_value())
-        self._move(client, server)
-        self._get(client, [key])
+        self._read_on(client, server, [key])
 
     def _take_turns(self) -> None:
         """Have two clients of one server overwrite each other's writes without reading them."""
@@ -363,13 +350,12 @@ class _DenseWriter(ScriptBuilder):
             self._move(client, server)
             for key in keys:
                 self._put(client, key)
-        self._get(other, keys)
+        self._get_keys(other, keys)
 
     def _use_two_servers(self) -> None:
         """Give a client a second server after a write, and take either away again."""
         client = self._arrive(self._writers)
         self._put(client, self._rng.choice(self._keys))
         self._connect(client, self._other_server(client))
-        self._get(client, self._keys)
-        self._move(client, self._any(self._network.servers_of(client)))
-        self._get(client, self._keys)
+        self._get_keys(client, self._keys)
+        self._read_on(client, self._any(self._network.servers_of(client)), self._keys)

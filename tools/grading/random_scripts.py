@@ -172,8 +172,7 @@ class _ScriptWriter(ScriptBuilder):
             self._move(client, server)
             self._put(client, key)
         for client, server in zip(clients, reversed(servers), strict=True):
-            self._move(client, server)
-            self._add("get", client, key=key)
+            self._read_on(client, server, [key])
 
     def _read_everywhere(self) -> None:
         """Replicate a write, and have a client read it on up to three servers, and again on the first."""

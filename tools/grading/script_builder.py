@@ -52,12 +52,18 @@ class ScriptBuilder:
             self._add("breakConnection", client, other)
         self._connect(client, server)
 
+    def _get_keys(self, client: int, keys: Iterable[bytes]) -> None:
+        for key in keys:
+            self._add("get", client, key=key)
+
+    def _read_on(self, client: int, server: int, keys: Iterable[bytes]) -> None:
+        self._move(client, server)
+        self._get_keys(client, keys)
+
     def _read_in_turn(self, client: int, servers: Sequence[int], keys: Sequence[bytes]) -> None:
         """Have a client read the same keys on each of these servers, and again on the first."""
         for server in (*servers, servers[0]):
-            self._move(client, server)
-            for key in keys:
-                self._add("get", client, key=key)
+            self._read_on(client, server, keys)
 
     def _other_server(self, client: int) -> int:
         """Choose a server that the client is not connected to, if there is one."""
