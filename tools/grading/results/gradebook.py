@@ -107,11 +107,11 @@ class Gradebook:
         A score that *is_current* comes from this run, so it is newer than the export if it has changed. The 0 of a
         student whose work *is_missing* replaces no grade but our own.
         """
-        cell = self._exported(student)
-        if is_missing and cell.upper() in _EXEMPT:
-            return f"nothing was handed in, but the cell is {cell}"
-        if obstacle := self._obstacle(student):
-            return obstacle
+        cell = _cell(self._roster.rows[student.row], self._column)
+        if cell.upper() in _EXEMPT:
+            return f"{'nothing was handed in' if is_missing else 'it was graded'}, but the cell is {cell}"
+        if student.is_locked:
+            return "Moodle says that this grade can't be changed, and would skip the row"
         grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
         if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
             grade = min(grade, self.maximum)
@@ -146,19 +146,10 @@ class Gradebook:
         writer.writerows(row + [""] * (len(rows[0]) - len(row)) for row in rows)
         return "\ufeff" * roster.raw.startswith(codecs.BOM_UTF8) + buffer.getvalue()
 
-    def _obstacle(self, student: Student) -> str:
-        """Say why a student's cell must stay as it was exported, or return ""."""
-        if (cell := self._exported(student)).upper() in _EXEMPT:
-            return f"it was graded, but the cell is {cell}"
-        return "Moodle says that this grade can't be changed, and would skip the row" if student.is_locked else ""
-
     def _set(self, student: Student, grade: str) -> None:
         row = self._rows[student.row]
         row += [""] * (self._column + 1 - len(row))
         row[self._column] = grade
-
-    def _exported(self, student: Student) -> str:
-        return _cell(self._roster.rows[student.row], self._column)
 
     def _format(self, grade: Decimal) -> str:
         return str(grade).replace(".", self._decimal_point)
