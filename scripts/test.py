@@ -106,7 +106,7 @@ def _run(options: argparse.Namespace) -> int:
     report = SearchReport(options.output, options.replay_command)
     stopped_by, early_end = 0, ""
     with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
-        runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
+        runner = TrialRunner(_prepare(options, setup.rules, workers), workers)
         try:
             if not _search(options, setup, runner, report):
                 early_end = "Stopped early, because this problem would hide all others."

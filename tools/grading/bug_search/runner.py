@@ -55,8 +55,8 @@ def evaluate(case: Case, run: RunResult) -> Trial:
 class TrialRunner:
     """Runs scripts on one program, and distinguishes hangs from slow runs. Its methods raise GraderError."""
 
-    def __init__(self, program: Submission, workers: Workers, jobs: int) -> None:
-        self.jobs = jobs
+    def __init__(self, program: Submission, workers: Workers) -> None:
+        self.jobs = workers.jobs
         self.pattern = ""  # overrides the pattern of every case
         self.exceeded_timeout = 0.0  # a time limit that a run exceeded even alone, although it then finished
         self.left_processes = False  # whether the program has exited normally before its other processes

@@ -66,9 +66,9 @@ class Fault(Enum):
 
 
 class SubmissionError(Exception):
-    """A submission can't be graded. Without a *fault*, the submission's own applies."""
+    """A submission can't be graded."""
 
-    def __init__(self, message: str, fault: Fault | None = None) -> None:
+    def __init__(self, message: str, fault: Fault = Fault.SUBMISSION) -> None:
         super().__init__(message)
         self.fault = fault
 
@@ -234,7 +234,7 @@ def _attempt[T](step: Callable[[Submission, T], Submission], submission: Submiss
     try:
         return step(submission, argument)
     except SubmissionError as error:
-        return replace(submission, problem=str(error), fault=error.fault or submission.fault)
+        return replace(submission, problem=str(error), fault=error.fault)
     except OSError as error:
         if problem := shortage(error.errno):
             return submission.ungraded(problem)

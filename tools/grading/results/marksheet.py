@@ -352,7 +352,7 @@ class Marksheet:
         is_shared = self._name_counts[normalise(row.name)] > 1
         qualifier = (login or student.id or student.submission or f"row {student.row + 1}") if is_shared else ""
         notes = (*result.notes, *(_notes_of_status(student) if result.cases else ()))
-        return replace(result, name=row.name, id=student.id, login=login, qualifier=qualifier, notes=notes)
+        return replace(result, id=student.id, login=login, qualifier=qualifier, notes=notes)
 
 
 def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:

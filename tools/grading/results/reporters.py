@@ -77,9 +77,7 @@ def text(result: SubmissionResult) -> Iterator[str]:
     """Yield the terminal report for one submission."""
     yield f"{one_line(result.title)}: {result.outcome}"
     yield from (f"  {one_line(message)}" for message in (*result.notes, result.problem) if message)
-    if not result.cases:
-        return
-    width = max(len(one_line(item.case.name)) for item in result.cases)
+    width = max((len(one_line(item.case.name)) for item in result.cases), default=0)
     repeated = repeated_errors(result.cases)
     for item in result.cases:
         head = f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}"

@@ -130,8 +130,7 @@ def _run_init(program: int, reports: int) -> NoReturn:
 
 def _close_streams() -> None:
     """Close the standard streams, so that this helper doesn't keep the worker from seeing end of file."""
-    for fd in range(3):
-        os.close(fd)
+    os.closerange(0, 3)
 
 
 def _execute(program: Program, reports: int) -> NoReturn:

@@ -51,7 +51,7 @@ def searching(
 ) -> Iterator[BugSearch]:
     program = Submission("program", command=("/bin/sh", "-c", shell, "sh", *arguments))
     with Workers(jobs, isolate=False) as workers:  # Isolation would discard the flaky program's count of its runs.
-        yield BugSearch(TrialRunner(program, workers, jobs), SETTINGS, shrink_seconds, report)
+        yield BugSearch(TrialRunner(program, workers), SETTINGS, shrink_seconds, report)
 
 
 def case(name: str, script: str) -> Case:
