@@ -306,9 +306,8 @@ def _print_closing_notes(
     if gradebook and gradebook.is_changed and not quiet:
         points = total_points(suite.cases)
         scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
-        lines += [
-            f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date."
-        ]
+        advice = f"Upload it only if {options.roster} is up to date."
+        lines.append(f"note: {options.gradebook} has the grades{scaled}. {advice}")
         lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
     lines = [printable(line, _MAX_NOTE_LENGTH) for line in lines]

@@ -132,10 +132,8 @@ class BugSearch:
         """Report a run if it failed. Shrink the first failure now, and keep the first of each other kind for later."""
         if not trial.kinds:
             return
-        is_first, new = (
-            not self._report.failures,
-            [Finding(kind, trial) for kind in trial.kinds if kind not in self._kinds],
-        )
+        is_first = not self._report.failures
+        new = [Finding(kind, trial) for kind in trial.kinds if kind not in self._kinds]
         self._kinds.update(trial.kinds)
         if new or source != "random script":
             self._add_failure(Finding(trial.kinds[0], trial), source)
@@ -146,10 +144,8 @@ class BugSearch:
         self._to_shrink += new
 
     def _add_failure(self, finding: Finding, source: Source) -> None:
-        self._explain(
-            finding if source == "script" else self._with_header(finding),
-            partial(self._report.add_failure, source=source),
-        )
+        report = partial(self._report.add_failure, source=source)
+        self._explain(finding if source == "script" else self._with_header(finding), report)
 
     def _with_header(self, finding: Finding) -> Finding:
         return with_header(finding, self._tests, self._settings)
@@ -159,9 +155,8 @@ class BugSearch:
         started = time.monotonic()
         try:
             trial = self._runner.explain(finding.trial, self._rerun_seconds)
-            finding = finding._replace(
-                trial=trial, kind=finding.kind if finding.kind in trial.kinds else trial.kinds[0]
-            )
+            kind = finding.kind if finding.kind in trial.kinds else trial.kinds[0]
+            finding = finding._replace(trial=trial, kind=kind)
             self._rerun_seconds -= time.monotonic() - started
         finally:
             report(finding)

@@ -57,9 +57,8 @@ def run_tests(
         marks = tuple(mark for result in results[test] for mark in result.marks)
         seconds = round(sum(result.seconds for result in results[test]), 3)
         failed = {mark: run for result in results[test] for mark, run in result.failed_runs.items()}
-        return CaseProgress(
-            CaseResult(cases[test], test + 1, marks, seconds, True, failed), test not in dict(to_repeat)
-        )
+        total = CaseResult(cases[test], test + 1, marks, seconds, failed_runs=failed)
+        return CaseProgress(total, is_final=test not in dict(to_repeat))
 
     for test, case in enumerate(cases):
         for index in range(case.settings.runs):

@@ -112,9 +112,8 @@ def names_of(sources: Sequence[SubmissionSource]) -> list[str]:
         if is_whole or not account:
             names.append(by_path[path])
         else:
-            names.append(
-                account.name if account.name and namesakes[account.name] == 1 else f"{account.name}_{account.id}"
-            )
+            is_unique = account.name and namesakes[account.name] == 1
+            names.append(account.name if is_unique else f"{account.name}_{account.id}")
     return names
 
 

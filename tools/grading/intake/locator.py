@@ -115,9 +115,8 @@ class Locator:
         if rivals := [one for one in deeper if any_name or one.is_version_of(candidates[0])]:
             unseen.append(f"it also has {abbreviate(self._names(rivals))}")
         doubts = tuple(f"{names[0]} was used, but {reason}" for reason in unseen[:1])
-        return Location(
-            folder, path.name if any_name else "", "" if is_obvious else f"{names[0]} was used.", "", doubts
-        )
+        note = "" if is_obvious else f"{names[0]} was used."
+        return Location(folder, path.name if any_name else "", note, doubts=doubts)
 
     def _names(self, candidates: Sequence[_Candidate]) -> list[str]:
         return [str(candidate.path.relative_to(self.root)).replace(_UNPACKED, "") for candidate in candidates]

@@ -303,9 +303,8 @@ def _locate(submission: Submission, root: Path) -> Submission:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
     guess, doubts = location.note if location.program else "", (*submission.doubts, *location.doubts)
-    return replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts).with_note(
-        location.note
-    )
+    located = replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts)
+    return located.with_note(location.note)
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:

@@ -215,9 +215,8 @@ def _rest(count: int, noun: str) -> str:
 def _hidden_difference(difference: Difference) -> tuple[str, str] | None:
     """Return excerpts of the first wrong line and the expected one, if the page cuts both off before they differ."""
     expected = difference.expected[0].split("\n") if difference.expected else []
-    got, correct = next(
-        ((a, b) for a, b in zip(difference.got.split("\n"), expected, strict=False) if a != b), ("", "")
-    )
+    pairs = zip(difference.got.split("\n"), expected, strict=False)
+    got, correct = next(((a, b) for a, b in pairs if a != b), ("", ""))
     is_hidden = got != correct and one_line(got, limit=_MAX_LINE_LENGTH) == one_line(correct, limit=_MAX_LINE_LENGTH)
     return excerpts(from_text(got), from_text(correct)) if is_hidden else None
 

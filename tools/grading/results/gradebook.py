@@ -65,9 +65,8 @@ class Gradebook:
             source, syntax = "Maximum grade", _MOODLE_NUMBER
             cells = {_cell(roster.rows[student.row], column) for student in roster.students()}
         self._syntax = syntax
-        self._assignment = (
-            header["id"] if (header := _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])) else ""
-        )
+        header = _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])
+        self._assignment = header["id"] if header else ""
         self._is_own_upload = False
         self.entered: dict[str, EnteredGrade] = {}
         """What to remember for the next run, by assignment and student."""

@@ -134,7 +134,8 @@ class GradeOutputs:
         has_folder = self.pages and not errors
         pages = self.planned_pages(sheet)
         files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
-        record = sheet.record.with_outputs([*files, *(page for page in pages.values() if page.path not in refused)])
+        allowed_pages = {at: page for at, page in pages.items() if page.path not in refused}
+        record = sheet.record.with_outputs([*files, *allowed_pages.values()])
         deleted = [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
         errors += attempt(remove_copies, deleted)
         if failure := self._save(replace(record, tables=(*record.tables, sheet.table())), sheet):
@@ -147,9 +148,7 @@ class GradeOutputs:
         errors += failure + [error for file in files for error in self._write(file.form, sheet)]
         if has_folder:
             errors += self._remove_obsolete_pages(sheet.record, pages.values())
-            errors += self._write_pages(
-                sheet, {at: one for at, one in pages.items() if one.path not in refused}, progress
-            )
+            errors += self._write_pages(sheet, allowed_pages, progress)
         return errors + self._save(record, sheet)
 
     def write_streams(self, sheet: Marksheet) -> list[str]:
@@ -164,9 +163,8 @@ class GradeOutputs:
         path = self.files[form]
         if form != "gradebook":
             problems = [*self.problems, *sheet.problems()]
-            return self._write_text(
-                form, render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest), sheet
-            )
+            text = render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest)
+            return self._write_text(form, text, sheet)
         if not sheet.gradebook:
             return [f"{path}: it was not written, because {self.files['csv']} wasn't"]
         if errors := self._write_text(form, sheet.gradebook.to_text(), sheet):

@@ -202,9 +202,8 @@ def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
     one, other = old.source.account, new.source.account
     if not (one and other and one.id and (one.platform, one.id) == (other.platform, other.id)):
         return False
-    return old.digest == new.digest or (
-        one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
-    )
+    id_suffices = one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
+    return id_suffices or old.digest == new.digest
 
 
 def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:

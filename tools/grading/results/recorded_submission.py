@@ -161,9 +161,8 @@ class RecordedSubmission:
             aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
             source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
         since = earlier.since if is_unchanged or self.address == earlier.address else self.since
-        work = replace(
-            self, source=source, id=earlier.id, since=since, changed=earlier.changed if is_unchanged else self.time
-        )
+        changed = earlier.changed if is_unchanged else self.time
+        work = replace(self, source=source, id=earlier.id, since=since, changed=changed)
         if is_unchanged and self.result == UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
         return work.keeping(earlier)

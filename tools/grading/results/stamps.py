@@ -21,11 +21,8 @@ class Stamp(NamedTuple):
 
 def stamped(form: str, text: str, stamp: Stamp) -> str:
     """Add a stamp to the text of an output."""
-    origin = (
-        f"a record of marks ({stamp.record})"
-        if stamp.record
-        else f"the work of {counted(stamp.students or 0, 'student')}"
-    )
+    students = counted(stamp.students or 0, "student")
+    origin = f"a record of marks ({stamp.record})" if stamp.record else f"the work of {students}"
     if form == "json":
         return text.removesuffix("\n}\n") + f',\n "made_from": "{origin}"\n}}\n'
     if form == "tap":
