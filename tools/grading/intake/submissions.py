@@ -66,9 +66,9 @@ class Fault(Enum):
 
 
 class SubmissionError(Exception):
-    """A submission can't be graded. Without a *fault*, the submission's own applies."""
+    """A submission can't be graded."""
 
-    def __init__(self, message: str, fault: Fault | None = None) -> None:
+    def __init__(self, message: str, fault: Fault = Fault.SUBMISSION) -> None:
         super().__init__(message)
         self.fault = fault
 
@@ -234,7 +234,7 @@ def _attempt[T](step: Callable[[Submission, T], Submission], submission: Submiss
     try:
         return step(submission, argument)
     except SubmissionError as error:
-        return replace(submission, problem=str(error), fault=error.fault or submission.fault)
+        return replace(submission, problem=str(error), fault=error.fault)
     except OSError as error:
         if problem := shortage(error.errno):
             return submission.ungraded(problem)
@@ -303,9 +303,8 @@ def _locate(submission: Submission, root: Path) -> Submission:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
     guess, doubts = location.note if location.program else "", (*submission.doubts, *location.doubts)
-    return replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts).with_note(
-        location.note
-    )
+    located = replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts)
+    return located.with_note(location.note)
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
