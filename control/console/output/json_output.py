@@ -86,17 +86,27 @@ class JsonOutput(TrackedOutput):
                 assert_never(outcome)
         self._add_timed(fields, now)
 
-    def status(self, step: ScriptStep, overview: Overview) -> None:
-        self._add_timed({**self._reply_fields(step, "ok"), "status": _status(overview)})
+    def inspect(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
+        match inspection.name:
+            case "status":
+                self._reply(step, {"status": _status(cluster.inspector.status())})
+            case "versions":
+                self._reply(step, versions_to_json(cluster, inspection.ids[0], inspection.key))
+            case "printStore":
+                store = cluster.execute(Command("printStore", inspection.ids))
+                assert isinstance(store, Store)
+                self._reply(step, _store(store))
+            case "snapshot":
+                self._snapshot(cluster, *inspection.ids)
+            case "pauseGossip" | "resumeGossip" | "replayGossip" | "repeatPull":
+                self._control_gossip(cluster, inspection)
+            case _:
+                assert_never(inspection.name)
 
-    def store(self, step: ScriptStep, outcome: CommandOutcome) -> None:
-        assert isinstance(outcome, Store)
-        self._add_timed(self._reply_fields(step, "ok") | _store(outcome))
+    def _reply(self, step: ScriptStep, fields: dict[str, Any]) -> None:
+        self._add_timed(self._reply_fields(step, "ok") | fields)
 
-    def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
-        self._add_timed({**self._reply_fields(step, "ok"), **versions_to_json(cluster, node_id, key)})
-
-    def snapshot(self, cluster: Cluster, since: int) -> None:
+    def _snapshot(self, cluster: Cluster, since: int) -> None:
         fields: dict[str, Any] = {"type": "snapshot", "number": self._snapshots.number + 1}
         try:
             if why := self._explain_answer():
@@ -108,7 +118,7 @@ class JsonOutput(TrackedOutput):
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)
 
-    def control_gossip(self, cluster: Cluster, request: Inspection) -> None:
+    def _control_gossip(self, cluster: Cluster, request: Inspection) -> None:
         self._snapshots.note_failure()  # gossip may have changed any store since the last snapshot
         try:
             if request.name == "resumeGossip":

@@ -16,7 +16,6 @@ from control.console.output import terminal
 from control.console.output.streams import say, write_all
 from control.language.grammar import Inspection, UncertainPutError, leading_command
 from control.language.script_reader import ScriptStep
-from control.membership import Overview
 
 if TYPE_CHECKING:
     from control.why.tracker import Answered, SessionTracker
@@ -104,20 +103,8 @@ class TextOutput:
     def end_file(self) -> None:
         """Note that the last line of the script has run."""
 
-    def status(self, step: ScriptStep, overview: Overview) -> None:
-        """Answer the `status` command."""
-
-    def store(self, step: ScriptStep, outcome: CommandOutcome) -> None:
-        """Answer a `printStore` that is not a line."""
-
-    def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
-        """Answer the `versions` command. Raises CommandError."""
-
-    def snapshot(self, cluster: Cluster, since: int) -> None:
-        """Answer the `snapshot` command."""
-
-    def control_gossip(self, cluster: Cluster, request: Inspection) -> None:
-        """Answer `pauseGossip`, `resumeGossip`, `replayGossip` or `repeatPull`."""
+    def inspect(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
+        """Execute and answer an extra command of `--json`. Raises CommandError."""
 
     def skip(self, step: ScriptStep) -> None:
         """Answer a blank line or a comment."""

@@ -2,7 +2,7 @@
 
 import os
 import sys
-from typing import TYPE_CHECKING, Literal, assert_never
+from typing import TYPE_CHECKING, Literal
 
 from base.diagnostics import debugging, tracing
 from base.formats.causes import OTHER, Cause
@@ -119,19 +119,7 @@ class CommandRunner:
         if not inspection.is_line:
             self.attribute_errors_to("")
         try:
-            match inspection.name:
-                case "status":
-                    self.output.status(step, self.cluster.inspector.status())
-                case "versions":
-                    self.output.versions(step, self.cluster, inspection.ids[0], inspection.key)
-                case "printStore":
-                    self.output.store(step, self.cluster.execute(Command("printStore", inspection.ids)))
-                case "snapshot":
-                    self.output.snapshot(self.cluster, *inspection.ids)
-                case "pauseGossip" | "resumeGossip" | "replayGossip" | "repeatPull":
-                    self.output.control_gossip(self.cluster, inspection)
-                case _:
-                    assert_never(inspection.name)
+            self.output.inspect(step, inspection, self.cluster)
         except grammar.CommandError as error:
             self.error(str(error))
         except Exception as error:
