@@ -192,7 +192,7 @@ def _help(parser: argparse.ArgumentParser) -> str:
 
     commands = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
     interactive = "\n".join(
-        f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.INTERACTIVE_COMMANDS
+        f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.INTERACTIVE_COMMANDS
     )
     parser.epilog = (
         f"example:\n  %(prog)s --show tour\n\n"

@@ -130,19 +130,15 @@ _NAMES = {name.lower().encode(): name for name in _PROGRAM_COMMANDS}
 
 
 def usage(name: str) -> str:
-    """Return the usage of a command, for example `put clientId key value`."""
-    return " ".join((name, *_PROGRAM_COMMANDS[name].words))
+    """Return the usage of a command, for example `put clientId key value` or `why [LINE]`."""
+    words = _PROGRAM_COMMANDS[name].words if name in _PROGRAM_COMMANDS else PROMPT_ARGUMENTS.get(name, "").split()
+    return " ".join((name, *words))
 
 
 def data_field_names(name: str) -> tuple[str, ...]:
     """Return the JSON names of the arguments that follow a command's ids."""
     syntax = COMMANDS[name]
     return ("shape",) if name == "shapeConnection" else syntax.words[syntax.ids :]
-
-
-def prompt_usage(name: str) -> str:
-    """Return the usage of an interactive command, for example `why [LINE]`."""
-    return f"{name} {PROMPT_ARGUMENTS.get(name, '')}".rstrip()
 
 
 # -- script lines ------------------------------------------------------------------------------------------

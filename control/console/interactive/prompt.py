@@ -314,7 +314,7 @@ class Prompt:
         if name == "versions":
             words = [rest]  # the grammar checks them, as for --json
         if len(words) > (1 if name in grammar.PROMPT_ARGUMENTS else 0):
-            self._runner.error(f"{name}: wrong number of arguments; usage: {grammar.prompt_usage(name)}")
+            self._runner.error(f"{name}: wrong number of arguments; usage: {grammar.usage(name)}")
             return True
         if name in ("exit", "quit"):
             return False

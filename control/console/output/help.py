@@ -282,16 +282,10 @@ TOPIC_ALIASES = {
 """Other words that users look up, and the topics that explain them."""
 
 
-def _usages() -> dict[str, str]:
-    """Map the usage of each command to its summary."""
-    usages = {grammar.usage(name): SUMMARIES[name] for name in grammar.COMMANDS}
-    return usages | {grammar.prompt_usage(name): SUMMARIES[name] for name in grammar.INTERACTIVE_COMMANDS}
-
-
 def help_index(width: int) -> Iterator[str]:
     """Yield the list of commands and topics. On a narrow terminal, each summary goes below its usage."""
     shared = {usage for row in SHARED_ROWS for usage in row.split(" | ")}
-    texts = {usage: summary for usage, summary in _usages().items() if usage not in shared}
+    texts = {usage: SUMMARIES[name] for name in grammar.ALL_COMMANDS if (usage := grammar.usage(name)) not in shared}
     texts |= SHARED_ROWS | {"help TOPIC": f"the topics are {listed(TOPICS)}"}
     column = max(len(usage) for usage in texts if len(usage) <= USAGE_COLUMNS) + 2
     if column > width // 2:
@@ -313,9 +307,8 @@ def help_page(word: str, width: int) -> Iterator[str]:
             yield from wrapped("  ", text, width)
         yield from _see_also(see_also, width)
         return
-    usage, summary = next((usage, text) for usage, text in _usages().items() if usage.split()[0] == word)
-    yield from wrapped("", usage, width)
-    yield from wrapped("  ", summary, width)
+    yield from wrapped("", grammar.usage(word), width)
+    yield from wrapped("  ", SUMMARIES[word], width)
     page = PAGES.get(word)
     if page is None:
         return
