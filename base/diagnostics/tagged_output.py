@@ -4,11 +4,11 @@ The product itself never prints this way, and nothing that is printed can mix wi
 """
 
 import io
-import os
-import select
 import threading
 from contextlib import suppress
 from typing import Any
+
+from base.system.descriptors import write_fully
 
 process = "master"
 """The name of this process. Each fork sets it."""
@@ -22,11 +22,7 @@ def write_lines(text: str) -> None:
 def _write_tagged(lines: bytes) -> None:
     data = b"".join(b"[%s] %s\n" % (process.encode(), line) for line in lines.split(b"\n"))
     with suppress(OSError):
-        while data:
-            try:
-                data = data[os.write(2, data) :]
-            except BlockingIOError:
-                select.select([], [2], [])
+        write_fully(2, data)
 
 
 class _ThreadState(threading.local):

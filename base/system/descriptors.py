@@ -1,4 +1,4 @@
-"""The file descriptors of this process: their limit, which are open, and waiting for one."""
+"""The file descriptors of this process: their limit, which are open, waiting for one, and writing to one."""
 
 import os
 import resource
@@ -45,3 +45,13 @@ def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
         readers, writers = ([fd], []) if event == select.POLLIN else ([], [fd])
         return any(select.select(readers, writers, [], timeout))
     return bool(events)
+
+
+def write_fully(fd: int, data: bytes) -> None:
+    """Write all of *data*, even if whoever shares the descriptor has made it non-blocking. Raises OSError."""
+    rest = memoryview(data)
+    while rest:
+        try:
+            rest = rest[os.write(fd, rest) :]
+        except BlockingIOError:
+            wait_for(fd, select.POLLOUT)

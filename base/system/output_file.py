@@ -8,7 +8,6 @@ hard link, the file is overwritten in place. Everything else is a stream, and is
 import errno
 import fcntl
 import os
-import select
 import shutil
 import signal
 import stat
@@ -18,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from base.system.descriptors import possible_descriptors
+from base.system.descriptors import possible_descriptors, write_fully
 from base.system.files import write_all
 
 AnyPath = str | os.PathLike[str]
@@ -90,12 +89,7 @@ def _inherited(path: AnyPath) -> int | None:
 
 def _write_stream(path: AnyPath, data: bytes, flags: int) -> None:
     with open(open_output(path, os.O_WRONLY | os.O_CREAT | flags), "wb", buffering=0) as file:
-        rest = memoryview(data)
-        while rest:
-            if (written := file.write(rest)) is None:  # whoever shares the descriptor has made it non-blocking
-                select.select([], [file], [])
-            else:
-                rest = rest[written:]
+        write_fully(file.fileno(), data)
 
 
 def _write_regular(target: Path, data: bytes, like: Path | None) -> None:

@@ -2,13 +2,12 @@
 
 import errno
 import os
-import select
 import signal
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Protocol
 
-from base.system.descriptors import wait_for
+from base.system.descriptors import write_fully
 
 
 class OutputClosedError(Exception):
@@ -44,25 +43,18 @@ def hidden_when_writing(progress: TransientLine | None) -> Iterator[None]:
 def say(text: str, style: Callable[[str], str] = str) -> None:
     """Write one line to stderr, with control characters escaped. Write errors are ignored."""
     line = "".join(f"\\x{ord(c):02x}" if c < " " or "\x7f" <= c <= "\x9f" else c for c in text)
-    try:
+    with suppress(OutputClosedError):
         write_all(2, (style(line) + "\n").encode("utf-8", "surrogateescape"))
-    except OutputClosedError:
-        pass
 
 
 def write_all(fd: int, data: bytes) -> None:
     """Write all of *data*, even to a non-blocking descriptor. Raises OutputClosedError."""
     if _progress is not None and data:
         _progress.hide()
-    with memoryview(data) as view:
-        written = 0
-        while written < len(view):
-            try:
-                written += os.write(fd, view[written:])
-            except BlockingIOError:
-                wait_for(fd, select.POLLOUT)
-            except OSError as error:
-                raise OutputClosedError("" if error.errno == errno.EPIPE else error.strerror) from error
+    try:
+        write_fully(fd, data)
+    except OSError as error:
+        raise OutputClosedError("" if error.errno == errno.EPIPE else error.strerror) from error
 
 
 def report_closed_output(error: OutputClosedError) -> int:
