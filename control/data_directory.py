@@ -36,7 +36,7 @@ from urllib.parse import quote, unquote
 
 from base.formats.store_folder import as_storage_error, largest_timestamp
 from base.formats.wal import MAGIC, StorageError
-from base.system.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
+from base.system.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync_folder, write_synced
 
 LARGEST_CLOCK = 1 << 60
 """The largest valid bound. Microseconds since 1970 reach it in the year 38,500."""
@@ -190,10 +190,10 @@ class DataDirectory:
         number = b"%020d\n" % bound
         try:
             try:
-                _write(file, os.O_WRONLY, number)
+                write_synced(file, os.O_WRONLY, number)
             except FileNotFoundError:
                 try:
-                    _write(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, number)
+                    write_synced(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, number)
                     part.rename(file)
                 except OSError:
                     remove(part)
@@ -226,7 +226,7 @@ class DataDirectory:
         file, part = self.path / "hosts", self.path / "hosts.part"
         text = "".join(f"{server} {quote(host, safe='')}\n" for server, host in sorted(hosts.items()))
         try:
-            _write(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, text.encode("ascii"))
+            write_synced(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, text.encode("ascii"))
             part.rename(file)
             sync_folder(self.path)
         except OSError as error:
@@ -243,12 +243,3 @@ def _has_records(file: Path) -> bool:
             return opened.read(len(MAGIC)) == MAGIC
     except OSError:
         return False
-
-
-def _write(file: Path, flags: int, content: bytes) -> None:
-    fd = open_file(file, flags)
-    try:
-        write_all(fd, content, 0)
-        sync(fd)
-    finally:
-        os.close(fd)

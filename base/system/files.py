@@ -82,6 +82,16 @@ def sync(fd: int) -> None:
     os.fsync(fd)
 
 
+def write_synced(path: Path, flags: int, content: bytes) -> None:
+    """Open a file with `open_file`, write *content* at its start, and flush it to stable storage. Raises OSError."""
+    fd = open_file(path, flags)
+    try:
+        write_all(fd, content, 0)
+        sync(fd)
+    finally:
+        os.close(fd)
+
+
 def sync_path(path: Path) -> None:
     """Flush the file or directory at *path* to stable storage. Raises OSError."""
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from base.formats.validation import MAX_NUMBER
 from base.formats.wal import StorageError
-from base.system.files import open_file, remove, sync, sync_folder, trusted_owners
+from base.system.files import remove, sync_folder, trusted_owners, write_synced
 from control.data_directory import DataDirectory
 
 _NAME = "discarded-(0|[1-9][0-9]*)-([1-9][0-9]*)"
@@ -74,11 +74,7 @@ def _is_record(file: Path) -> bool:
 
 def _create(file: Path) -> None:
     """Raises OSError, StorageError."""
-    fd = open_file(file, os.O_WRONLY | os.O_CREAT)
-    try:
-        sync(fd)
-    finally:
-        os.close(fd)
+    write_synced(file, os.O_WRONLY | os.O_CREAT, b"")
     if not _is_record(file):
         raise StorageError("another file has this name")
     sync_folder(file.parent)
