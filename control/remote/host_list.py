@@ -122,19 +122,9 @@ _RULE = re.compile(r"(\d{1,18})\s*(?:-\s*(\d{1,18})\s*)?:\s*(\S.*)", re.ASCII)
 class PlacementRules:
     """The hosts that the user has chosen for particular ids. Later rules override earlier ones."""
 
-    def __init__(self, rules: Iterable[tuple[range, str]] = ()) -> None:
-        """Each rule is a line `ID: HOST` or `FIRST-LAST: HOST`, as its ids and its host."""
-        self._rules = list(rules)
-
-    @classmethod
-    def read(cls, path: Path) -> PlacementRules:
-        """Read a placement file. Raises ValueError."""
-        return _parse_file(path, cls.parse)
-
-    @classmethod
-    def parse(cls, text: str) -> PlacementRules:
-        """Parse a placement file. Raises ValueError with the line number in the message."""
-        rules = []
+    def __init__(self, text: str = "") -> None:
+        """Parse lines `ID: HOST` and `FIRST-LAST: HOST`. Raises ValueError with the line number in the message."""
+        self._rules: list[tuple[range, str]] = []
         for number, line in enumerate(text.splitlines(), 1):
             rule = re.sub(r"(^|\s)#.*", "", line).strip()  # a Dask worker may be named `node#1`
             if not rule:
@@ -146,8 +136,12 @@ class PlacementRules:
             first, last = int(match[1]), int(match[2] or match[1])
             if last < first:
                 raise ValueError(f"line {number}: the range {first}-{last} is empty")
-            rules.append((range(first, last + 1), match[3]))
-        return cls(rules)
+            self._rules.append((range(first, last + 1), match[3]))
+
+    @classmethod
+    def read(cls, path: Path) -> PlacementRules:
+        """Read a placement file. Raises ValueError."""
+        return _parse_file(path, cls)
 
     def host_of(self, node_id: int) -> str | None:
         """Return the host chosen for a server or client, if any."""

@@ -6,11 +6,11 @@ from control.remote.host_list import PlacementRules, natural_key, parse_hosts
 
 
 def test_placement_rules() -> None:
-    rules = PlacementRules.parse("# a comment\n\n0: alpha  # not beta\n 1 - 3 :  beta two \n2: gamma\n007: delta#1")
+    rules = PlacementRules("# a comment\n\n0: alpha  # not beta\n 1 - 3 :  beta two \n2: gamma\n007: delta#1")
     assert [rules.host_of(node_id) for node_id in range(9)] == [
         "alpha", "beta two", "gamma", "beta two", None, None, None, "delta#1", None,
     ]  # fmt: skip
-    assert PlacementRules.parse("").host_of(0) is None
+    assert PlacementRules("").host_of(0) is None
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_placement_rules() -> None:
 )
 def test_bad_placement_rule(line: str, expected: str) -> None:
     with pytest.raises(ValueError, match=f"^line 2: .*{expected}"):
-        PlacementRules.parse(f"0: alpha\n{line}")
+        PlacementRules(f"0: alpha\n{line}")
 
 
 def test_natural_order() -> None:
