@@ -19,9 +19,9 @@ class Listener(socket.socket):
     def admit(self) -> socket.socket:
         """Accept the next connection from a process of this run. Raises OSError, including on timeout."""
 
-    @abstractmethod
     def withdraw(self) -> None:
-        """Remove the address and stop listening."""
+        """Stop listening, and remove the address if it is a file."""
+        self.close()
 
     def accept_any(self) -> socket.socket:
         """Accept the next connection from anyone, waiting for a free descriptor if necessary. Raises OSError."""

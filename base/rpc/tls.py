@@ -145,7 +145,7 @@ def endpoint_of(address: str) -> Endpoint:
     return Endpoint(ip, int(port))
 
 
-def _new_socket(kind: type[socket.socket], ip: str) -> socket.socket:
+def _new_socket[S: socket.socket](kind: type[S], ip: str) -> S:
     return kind(socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_STREAM)
 
 
@@ -250,9 +250,6 @@ class TlsListener(Listener):
             self._drop(descriptor)
         super().close()
 
-    def withdraw(self) -> None:
-        self.close()
-
 
 def listen(address: str) -> TlsListener:
     """Listen at *address*, where port 0 means any free port. Raises OSError."""
@@ -262,7 +259,6 @@ def listen(address: str) -> TlsListener:
         raise OSError(str(error)) from error
     _require_contexts()
     listener = _new_socket(TlsListener, ip)
-    assert isinstance(listener, TlsListener)
     try:
         listener.bind((ip, port))
         listener.listen(128)

@@ -59,6 +59,7 @@ class RemoteHost:
         has been unreachable for *host_timeout* seconds.
         """
         self.info = info
+        self.name = info.name
         self.timed_out = False
         """Whether the host was lost because its machine stopped responding."""
         self.endpoint = tls.endpoint_of(greeting["address"])
@@ -80,10 +81,6 @@ class RemoteHost:
         watched = socket.socket(fileno=os.dup(sock.fileno()))
         self._agent = transport.Remote(sock, timeout)
         threading.Thread(target=self._watch, args=(watched,), daemon=True).start()
-
-    @property
-    def name(self) -> str:
-        return self.info.name
 
     # -- connections -----------------------------------------------------------------------------------------
 
