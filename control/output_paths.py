@@ -42,11 +42,11 @@ def check_outputs(
     created: set[Path] = set()
     existing: dict[tuple[int, int], AnyPath] = {}
     targets: set[object] = set()
-    other_files = _given(files)
+    other_files = [*filter(None, files)]
     try:
-        for path in _given(folders):
+        for path in filter(None, folders):
             created.update(_check_folder(path))
-        for path in other_files + _given(scripts):
+        for path in (*other_files, *filter(None, scripts)):
             _check_file(path, created)
             if identity := _identity(path):
                 existing[identity] = path
@@ -103,10 +103,6 @@ def _sample(path: AnyPath) -> bytes:
     with suppress(OSError), open(path, "rb") as file:
         return file.read(SAMPLE_BYTES)
     return b""
-
-
-def _given(paths: Iterable[AnyPath | None]) -> list[AnyPath]:
-    return [path for path in paths if path]
 
 
 def _identity(file: AnyPath | int) -> tuple[int, int] | None:

@@ -161,11 +161,8 @@ def check_files(names: list[str]) -> None:
         try:
             if name == "-" or stat.S_ISFIFO(os.stat(name).st_mode):
                 continue
-            fd = os.open(name, os.O_RDONLY | os.O_CLOEXEC)
-            try:
-                os.read(fd, 0)
-            finally:
-                os.close(fd)
+            with open(name, "rb", buffering=0) as file:
+                os.read(file.fileno(), 0)
         except OSError as error:
             raise StartupError(f"{name}: {error.strerror}") from error
 

@@ -126,11 +126,8 @@ class RunDirectory:
 
     def _append(self, line: str) -> None:
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open("owner", flags, 0o600, dir_fd=self._folder)
-        try:
-            os.write(fd, line.encode("ascii"))
-        finally:
-            os.close(fd)
+        with open(os.open("owner", flags, 0o600, dir_fd=self._folder), "ab", buffering=0) as file:
+            file.write(line.encode("ascii"))
 
     def remove(self) -> None:
         """Remove all folders in `temporary`, and release the lock."""

@@ -6,7 +6,7 @@ is exact unless background gossip or a failed command has moved writes too. It i
 """
 
 from bisect import bisect_right
-from collections import defaultdict, deque
+from collections import OrderedDict, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from operator import itemgetter
 from typing import NamedTuple
@@ -36,8 +36,7 @@ class ReplicationRecord:
         """The last acknowledged put to each key."""
         self._doubtful_keys: set[bytes] = set()  # a put whose outcome is unknown has followed that one
         self._doubtful_until = 0  # a failure may have moved or replaced the writes up to this timestamp
-        self._puts: dict[int, _Put] = {}  # by timestamp
-        self._put_order: deque[int] = deque()
+        self._puts: OrderedDict[int, _Put] = OrderedDict()  # by timestamp, oldest first
         self._certain = Spread()  # of disks
         self._possible = Spread()  # of servers, and also by failed commands
         self._disks: dict[int, _Disk] = {}
@@ -47,16 +46,15 @@ class ReplicationRecord:
     @property
     def latest_put(self) -> int:
         """The timestamp of the last put, or 0."""
-        return self._put_order[-1] if self._put_order else 0
+        return next(reversed(self._puts), 0)
 
     # -- events --------------------------------------------------------------------------------------------
 
     def put(self, key: bytes, write: HeldWrite, servers: tuple[int, ...]) -> None:
         """Record a put. *servers* may have accepted it; the first, if there is any, has."""
         self._puts[write.timestamp] = _Put(write, servers, self._possible.now)
-        self._put_order.append(write.timestamp)
-        if len(self._put_order) > MAX_PUTS:
-            self._puts.pop(self._put_order.popleft(), None)
+        if len(self._puts) > MAX_PUTS:
+            self._puts.popitem(last=False)
         if len(servers) != 1:
             self._doubtful_until = write.timestamp
         if servers:

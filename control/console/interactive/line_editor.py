@@ -394,12 +394,9 @@ class _FileHistory(InMemoryHistory):
             if self._path is not None:
                 self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
                 flags = os.O_RDWR | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC | mode
-                fd = os.open(self._path, flags, 0o600)
-                try:
-                    size = os.fstat(fd).st_size
-                    is_torn = size and os.pread(fd, 1, size - 1) != b"\n"  # by a full disk or a power loss
-                    os.write(fd, b"\n" + data if is_torn else data)
-                finally:
-                    os.close(fd)
+                with open(os.open(self._path, flags, 0o600), "wb", buffering=0) as file:
+                    size = os.fstat(file.fileno()).st_size
+                    is_torn = size and os.pread(file.fileno(), 1, size - 1) != b"\n"  # by a full disk or a power loss
+                    file.write(b"\n" + data if is_torn else data)
         except OSError:
             pass  # the history then lasts only for this session
