@@ -11,7 +11,7 @@ lossless and keeps text readable. The file itself is ASCII.
 import json
 import os
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any, assert_never
@@ -156,17 +156,19 @@ class History:
             self._fd = None
 
 
-def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
-    """Open a history whose header has the run's options and *facts*. Raises StartupError."""
+def begin_history(path: Path, arguments: Arguments, version: str, warn: Callable[[str], None]) -> History:
+    """Open a history whose header has the program's *version* and the run's options. Raises StartupError."""
     try:
         options = {
+            "version": version,
+            "pipeline": arguments.batching,
             "gossip_interval": arguments.gossip_interval,
             "fsync": arguments.fsync,
             "timeout": arguments.timeout,
             "kept_stores": arguments.data_dir is not None,
             "seed": arguments.seed,
         }
-        return History(path, {**facts, **options}, warn)
+        return History(path, options, warn)
     except OSError as error:
         raise StartupError(f"{path}: {error.strerror}") from error
 

@@ -105,7 +105,7 @@ def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dic
         if prompt is not None:
             prompt.run(runner.version)
         else:
-            script_runner = ScriptRunner(runner, runner.arguments, own_outputs)
+            script_runner = ScriptRunner(runner, own_outputs)
             for name in runner.arguments.scripts or ["-"]:
                 script_runner.run(name)
         if runner.history is not None:

@@ -58,8 +58,7 @@ class CommandRunner:
             from control.history import begin_history
 
             path = arguments.history or self.cluster.record / "history"
-            fields = {"version": version, "pipeline": arguments.batching}
-            self.history = begin_history(path, arguments, fields, self.recording_failed)
+            self.history = begin_history(path, arguments, version, self.recording_failed)
             header["history"] = os.path.abspath(path)
         scripts = ["standard input" if name == "-" else name for name in arguments.scripts or ["-"]]
         tracing.event("run", version=version, options=sys.argv[1:], scripts=["the prompt"] if interactive else scripts)

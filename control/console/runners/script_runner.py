@@ -22,7 +22,6 @@ from control.console.runners.gossip_hold import GossipHold
 from control.language import grammar
 from control.language.script_reader import RawLines, Script, ScriptStep, parse_step
 from control.output_paths import is_own_output
-from control.settings import Arguments
 from node.protocol.batches.master_side import Batch, Committed, Discarded
 from node.protocol.batches.messages import BATCH_BYTES
 from node.protocol.batches.planner import BatchPlanner, may_form_batch
@@ -63,11 +62,11 @@ def find_own_outputs(names: Iterable[str]) -> dict[str, int]:
 class ScriptRunner:
     """Feeds the lines of a run's scripts to a `CommandRunner`, or to the cluster in batches."""
 
-    def __init__(self, runner: CommandRunner, arguments: Arguments, own_outputs: Mapping[str, int]) -> None:
+    def __init__(self, runner: CommandRunner, own_outputs: Mapping[str, int]) -> None:
         """*own_outputs* comes from `find_own_outputs`. Such scripts are skipped, since they could grow for ever."""
         self._runner = runner
         self._own_outputs = own_outputs
-        self._arguments = arguments
+        self._arguments = runner.arguments
         self._format_line = line_formatter(1)
         self._planner: BatchPlanner
         cluster = runner.cluster
