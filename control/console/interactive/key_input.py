@@ -73,12 +73,12 @@ class KeyInput(Vt100Input):
         """Return the next run of text, or else one other key."""
         waiting = self._waiting
         if not waiting:  # Later keys stay in the terminal, where Ctrl-C discards them.
-            waiting += self._without_unknown_sequences(self._read_terminal())
+            waiting += self._read_terminal()
         text: list[str] = []
         while waiting and _is_text(waiting[0]):
             text.append(waiting.popleft().key)
             if not waiting and len(text) > MAX_TYPED_KEYS and pending_bytes():
-                waiting += self._without_unknown_sequences(self._read_terminal())
+                waiting += self._read_terminal()
         if len(text) > MAX_TYPED_KEYS:
             return [KeyPress(Keys.BracketedPaste, "".join(text))]
         return [*map(KeyPress, text)] or self._pop_key()
@@ -112,7 +112,7 @@ class KeyInput(Vt100Input):
     def _fill(self) -> bool:
         """Read from the terminal until a key is waiting. Return False if none has been typed."""
         while not self._waiting and pending_bytes():
-            self._waiting += self._without_unknown_sequences(self._read_terminal())
+            self._waiting += self._read_terminal()
         if not self._waiting:
             self._waiting += self.flush_keys()
         return bool(self._waiting)
@@ -138,7 +138,7 @@ class KeyInput(Vt100Input):
                 keys[index] = KeyPress(Keys.ControlD, "\x04")
         if not pending_bytes():  # Ctrl-C may have discarded some of them
             self.canonical_bytes = 0
-        return keys
+        return self._without_unknown_sequences(keys)
 
     def _without_unknown_sequences(self, keys: list[KeyPress]) -> list[KeyPress]:
         """Drop `ESC [` up to its final byte. A known sequence is a single key by now, and any other is one per byte."""

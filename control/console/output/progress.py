@@ -32,9 +32,7 @@ def progress_bar_for(fd: int) -> ProgressBar | None:
     if not terminal.supports_ansi(2) or stat.S_IFMT(os.fstat(1).st_mode) in (stat.S_IFIFO, stat.S_IFSOCK):
         return None
     status = os.fstat(fd)
-    if not stat.S_ISREG(status.st_mode):
-        return None
-    return ProgressBar(status.st_size) if status.st_size else None
+    return ProgressBar(status.st_size) if stat.S_ISREG(status.st_mode) and status.st_size else None
 
 
 class ProgressBar:
