@@ -119,7 +119,7 @@ class Knowledge:
 
     def next_change(self, server: int, time: int) -> float:
         """Return the first time after *time* at which a server may learn something, or infinity."""
-        return min(self._lower.next_change(server, time), _first_after(self._times.get(server, ()), time))
+        return min(self._lower.next_change(server, time), first_after(self._times.get(server, ()), time))
 
 
 class Projection:
@@ -217,7 +217,7 @@ class Projection:
 
     def next_put(self, server: int, time: int) -> float:
         """Return the time of a server's first put after *time*, or infinity."""
-        return _first_after(self._times_at_server.get(server, ()), time)
+        return first_after(self._times_at_server.get(server, ()), time)
 
     def put_times(self, start: int, end: int) -> Sequence[int]:
         """Return the times of the puts between two times."""
@@ -258,7 +258,8 @@ def after_newest(puts: int, known: int) -> int:
     return puts >> length << length
 
 
-def _first_after(times: Sequence[int], time: int) -> float:
+def first_after(times: Sequence[int], time: int) -> float:
+    """Return the first of the sorted *times* after *time*, or infinity."""
     index = bisect_right(times, time)
     return times[index] if index < len(times) else math.inf
 

@@ -1,11 +1,11 @@
 """Answer the path search's questions about the links of a plan."""
 
-import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from functools import cache
 from operator import attrgetter
 
+from checking.outcomes.knowledge import first_after
 from checking.outcomes.plan import Interval, Plan, Stabilize
 
 _start, _end = attrgetter("start"), attrgetter("end")
@@ -40,8 +40,7 @@ class Network:
 
     def next_break(self, time: int) -> float:
         """Return the first time after *time* at which any link breaks, or infinity."""
-        index = bisect_right(self._breaks, time)
-        return self._breaks[index] if index < len(self._breaks) else math.inf
+        return first_after(self._breaks, time)
 
     def breaks(self, start: int, end: int) -> list[int]:
         """Return the times between two others at which any link breaks."""
