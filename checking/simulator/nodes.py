@@ -5,7 +5,7 @@ import fcntl
 import os
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Executor, Future
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -173,11 +173,8 @@ class FaultyDisk:
 
     def fail_to_sync(self) -> None:
         """Sync the log on a device that reports an error."""
-        with _replacing_in_os({"fsync": _fail}):
-            try:
-                self._log.sync()
-            except StorageError:
-                pass
+        with _replacing_in_os({"fsync": _fail}), suppress(StorageError):
+            self._log.sync()
 
     def end(self, records: int) -> None:
         """Close the log as a crash would, after about *records* more records of any snapshot in progress."""

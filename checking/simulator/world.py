@@ -1,7 +1,8 @@
 """The full simulated environment: a cluster with disks, clients, an unreliable network and injected faults."""
 
+import itertools
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -77,7 +78,7 @@ class World(SimulatedCluster):
         self._random = Random(0)
         self._last_timestamp = 0
         self._issued: set[int] = set()  # in any copy of the data directory
-        self._numbers = 0
+        self._numbers = itertools.count(1)
         self._link_numbers: dict[frozenset[int], int] = {}
         self.shapes: dict[frozenset[int], Shape] = {}
         self._data = DataDirectory(self._data_path)
@@ -126,9 +127,8 @@ class World(SimulatedCluster):
             server.folder: [self.ghost.save_disk(server.id), self.causality.save_disk(server.id), self._save(server.id)]
             for server in self.servers.values()
         }
-        self._numbers += 1
         self._wall_clock += COPY_MICROSECONDS
-        return Backup(self._data_path, self._folder / f"copy-{self._numbers}", self._wall_clock, oracles)
+        return Backup(self._data_path, self._folder / f"copy-{next(self._numbers)}", self._wall_clock, oracles)
 
     def _save(self, server: int) -> Callable[[], None]:
         """Return a function that restores whether a server's files are corrupted."""
@@ -218,18 +218,15 @@ class World(SimulatedCluster):
         assert server.disk is not None
         self.touched.add(server)
         server.disk.fail_to_sync()
-        try:
+        with suppress(StorageError):  # the next append tries again
             server.peer.renew_log()
-        except StorageError:
-            pass  # the next append tries again
 
     def link(self, one: int, other: int) -> None:
         self._number_link(one, other)
         super().link(one, other)
 
     def _number_link(self, one: int, other: int) -> None:
-        self._numbers += 1
-        self._link_numbers[frozenset((one, other))] = self._numbers
+        self._link_numbers[frozenset((one, other))] = next(self._numbers)
 
     def shape(self, one: int, other: int, shape: Shape) -> None:
         """Set the shape of the link between two servers, whether or not it exists."""
@@ -327,11 +324,11 @@ class World(SimulatedCluster):
         return self.links.are_linked(*ends) and self._link_numbers[frozenset(ends)] == message.link
 
     def ask(self, server: int, exchange: Exchange) -> None:
-        self._numbers += 1
-        self.servers[server].asked[exchange.neighbour] = PendingRequest(self._numbers, self.now)
+        number = next(self._numbers)
+        self.servers[server].asked[exchange.neighbour] = PendingRequest(number, self.now)
         receiver = self.peers[exchange.neighbour]
         channel = exchange.link.channels.calls if exchange.link.channels is not None else None
-        self._send(self.peers[server], receiver, self._numbers, True, exchange.request(), channel)
+        self._send(self.peers[server], receiver, number, True, exchange.request(), channel)
 
     def _send(
         self,
