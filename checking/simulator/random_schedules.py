@@ -5,6 +5,7 @@ import os
 import signal
 import tempfile
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -12,7 +13,7 @@ from typing import NamedTuple
 import hypothesis
 from hypothesis import strategies as st
 
-from checking.simulator.simulation import ScheduleStep, run
+from checking.simulator.simulation import ScheduleStep, Simulation, small_limits
 
 SCHEDULES_PER_SEED = 100
 STEPS = 60
@@ -112,10 +113,20 @@ def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
 
 
 def run_in_memory(schedule: list[ScheduleStep], observe: Callable[[ScheduleStep], None] = lambda _: None) -> None:
-    """Run a schedule with its files on a RAM disk, if there is one. Raises InvariantError."""
+    """Run a schedule with its files on a RAM disk, if there is one. Raises InvariantError.
+
+    *observe* is called before each step.
+    """
     memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
-    with tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder:
-        run(schedule, Path(folder, "disks"), observe)
+    with (
+        tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder,
+        small_limits(),
+        closing(Simulation(Path(folder))) as simulation,
+    ):
+        for step in schedule:
+            observe(step)
+            simulation.step(step)
+        simulation.finish()
 
 
 def check_seeds(
