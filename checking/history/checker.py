@@ -6,6 +6,7 @@ collected in a `KeyLog`, and verified at the next stabilize of all servers or at
 
 from bisect import bisect_left
 from collections import defaultdict, deque
+from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any, NamedTuple, TypedDict, assert_never
 
@@ -22,30 +23,23 @@ MAX_SHOWN = 40
 """Longer values are shortened in messages, and stored as hashes to save memory."""
 
 
+@dataclass(eq=False)
 class ImpossibleHistoryError(InvalidHistoryError):
     """A server showed a version of a key that it can't have held. verdict.py builds the message."""
 
-    def __init__(
-        self,
-        name: str,
-        server: int,
-        line: int,
-        written: int,
-        because: list[tuple[int, int]],
-        cuts: list[int],
-        otherwise: str,
-    ) -> None:
-        super().__init__("", line, written, *(reason for reason, _ in because), *cuts)
-        self.name = name
-        self.server = server
-        self.line = line
-        self.written = written
-        self.because = because
-        """The conflicting lines, each with the server that it concerns."""
-        self.cuts = cuts
-        """The lines that broke links over which the version could have arrived."""
-        self.otherwise = otherwise
-        """The reason to report if no line conflicts with it."""
+    name: str
+    server: int
+    line: int
+    written: int
+    because: list[tuple[int, int]]
+    """The conflicting lines, each with the server that it concerns."""
+    cuts: list[int]
+    """The lines that broke links over which the version could have arrived."""
+    otherwise: str
+    """The reason to report if no line conflicts with it."""
+
+    def __post_init__(self) -> None:
+        super().__init__("", self.line, self.written, *(reason for reason, _ in self.because), *self.cuts)
 
 
 class UnknownVerdictError(Exception):
