@@ -115,15 +115,12 @@ def _convert(folder: Path, converter: Callable[[Traces], T]) -> T:
 
 
 def _page(timeline: RunTimeline, options: argparse.Namespace) -> str:
-    verdict = outcomes = None
     try:
         verdict = assess_history(timeline, options.history) if options.history else None
         with progress_if_slow("searching for other possible outputs …"):
             outcomes = assess_script(timeline, options.script) if options.script else None
     except OSError as error:
         raise TraceError(f"{error.filename}: {error.strerror}") from error
-    except MismatchError as error:
-        raise TraceError(f"{error}") from error
     except (NotTextError, UnsupportedCommandError) as error:
         raise TraceError(f"{options.script}: {error}") from error
     return page(timeline, options.title or ", ".join(timeline.scripts) or "a run", verdict=verdict, outcomes=outcomes)
@@ -156,7 +153,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
                 _write(options.svg, draw(timeline))
             if output:
                 _write(output, _page(timeline, options))
-    except (OutputError, TraceError, UnsupportedCommandError) as error:
+    except (MismatchError, OutputError, TraceError, UnsupportedCommandError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     if output and not options.output:
