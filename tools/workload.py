@@ -91,7 +91,6 @@ class Workload:
         self._plan = plan
         self._rng = random.Random(plan.seed)
         self._wanted = topology(plan.topology, plan.servers, self._rng)
-        self._links: set[tuple[int, int]] = set()
         self._running: list[int] = []
         self._clients: dict[int, list[int]] = {}
         self._cut: set[tuple[int, int]] = set()
@@ -168,17 +167,15 @@ class Workload:
 
     def _join(self, server: int) -> Iterator[str]:
         yield f"joinServer {server}"
-        self._running.append(server)
         for other in self._running:  # a server that joins is linked to all of them
-            if other != server:
-                link = min(server, other), max(server, other)
-                self._links.add(link)
-                if link not in self._wanted or link in self._cut:
-                    yield self._unlink(link)
+            link = min(server, other), max(server, other)
+            if link not in self._wanted or link in self._cut:
+                yield f"breakConnection {link[0]} {link[1]}"
+        self._running.append(server)
 
-    def _unlink(self, link: tuple[int, int]) -> str:
-        self._links.discard(link)
-        return f"breakConnection {link[0]} {link[1]}"
+    def _cut_between_running(self) -> list[tuple[int, int]]:
+        running = set(self._running)
+        return sorted(link for link in self._cut if running.issuperset(link))
 
     def _partition_or_heal(self) -> Iterator[str]:
         if self._cut:
@@ -186,14 +183,12 @@ class Workload:
             return
         one_side = {server for server in range(self._plan.servers) if self._rng.random() < 0.5}
         self._cut = {link for link in self._wanted if (link[0] in one_side) != (link[1] in one_side)}
-        for link in sorted(self._cut & self._links):
-            yield self._unlink(link)
+        for one, other in self._cut_between_running():
+            yield f"breakConnection {one} {other}"
 
     def _heal(self) -> Iterator[str]:
-        for link in sorted(self._cut):
-            if link not in self._links and {*link} <= {*self._running}:
-                self._links.add(link)
-                yield f"createConnection {link[0]} {link[1]}"
+        for one, other in self._cut_between_running():
+            yield f"createConnection {one} {other}"
         self._cut = set()
 
     def _kill_or_revive(self) -> Iterator[str]:
@@ -203,7 +198,6 @@ class Workload:
         elif len(self._running) > 1:
             server = self._rng.choice(self._running)
             self._running.remove(server)
-            self._links = {link for link in self._links if server not in link}
             for client, connections in self._clients.items():
                 if not {*connections} & {*self._running}:
                     yield self._connect(client, self._rng.choice(self._running))
