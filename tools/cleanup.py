@@ -22,8 +22,8 @@ import shutil
 import socket
 import stat
 import time
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -31,6 +31,7 @@ from base.environment import ROOT
 from base.processes import run_directory
 from base.processes.run_directory import Agent, Owner, Process
 from base.system import process_table
+from base.system.deadline import Deadline
 
 MASTER = Path(ROOT, "master.py")
 DAADKVS = Path(ROOT, "scripts", "subcommands.py")
@@ -49,8 +50,8 @@ def _write_line(fd: int, text: str) -> None:
         os.write(fd, line.encode("utf-8", "surrogateescape"))
 
 
-class _OpenRunDirectory(NamedTuple):
-    """A verified run directory. If it is already deleted, *parent* is None and *name* is empty."""
+class _OpenDirectory(NamedTuple):
+    """A verified directory of a run or its stores. If it is already deleted, *parent* is None and *name* is empty."""
 
     folder: int
     parent: int | None
@@ -102,7 +103,7 @@ class Cleanup:
         self.failed = True
         _write_line(2, f"error: {text}")
 
-    def _clean_run(self, run: _OpenRunDirectory) -> None:
+    def _clean_run(self, run: _OpenDirectory) -> None:
         owner = run_directory.read_owner(run.folder)
         if self._orphans_only:
             if _has_master(run, owner):
@@ -134,9 +135,9 @@ class Cleanup:
                 self._fail(f"{label} {pid} was killed, but has not exited")
         return killed
 
-    def _remove(self, run: _OpenRunDirectory, parent: int, owner: Owner | None) -> None:
+    def _remove(self, run: _OpenDirectory, parent: int, owner: Owner | None) -> None:
         if owner is not None and owner.stores_in is not None:
-            self._remove_stores(owner.stores_in, run_directory.stores_prefix(run.name))
+            _remove_stores(owner.stores_in, run_directory.stores_prefix(run.name))
         _empty(run.folder)
         try:
             os.rmdir(run.name, dir_fd=parent)
@@ -144,72 +145,64 @@ class Cleanup:
             return  # the run itself has removed it
         _write_line(1, f"removed {run.path}")
 
-    def _remove_stores(self, base: str, prefix: str) -> None:
-        try:
-            parent = os.open(base, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        except OSError:
-            return  # already deleted
-        with _closing(parent):
-            for name in os.listdir(parent):
-                if not name.startswith(prefix):
-                    continue
-                try:
-                    folder = run_directory.open_private(name, parent)
-                except OSError:
-                    continue  # somebody else's, or gone
-                with _closing(folder):
-                    if "owner" not in os.listdir(folder):  # otherwise it is a run directory, whatever its name
-                        _empty(folder)
-                        os.rmdir(name, dir_fd=parent)
+
+def _remove_stores(base: str, prefix: str) -> None:
+    for stores in _open_private(_paths_in(base, lambda name: name.startswith(prefix))):
+        if "owner" not in os.listdir(stores.folder):  # otherwise it is a run directory, whatever its name
+            _empty(stores.folder)
+            os.rmdir(stores.name, dir_fd=stores.parent)
 
 
-@contextmanager
-def _closing(fd: int) -> Iterator[None]:
+def _paths_in(base: str, is_wanted: Callable[[str], bool]) -> list[str]:
+    """Return the paths of the wanted names in a directory. There are none if it can't be read."""
     try:
-        yield
-    finally:
-        os.close(fd)
+        return [os.path.join(base, name) for name in os.listdir(base) if is_wanted(name)]
+    except OSError:
+        return []
+
+
+def _open_private(paths: Iterable[str]) -> Iterator[_OpenDirectory]:
+    """Yield the private directories of this user among *paths*. Each stays open until the next is requested."""
+    for path in paths:
+        base, name = os.path.split(path)
+        with ExitStack() as opened:
+            try:
+                parent = os.open(base, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+                opened.callback(os.close, parent)
+                folder = run_directory.open_private(name, parent)
+                opened.callback(os.close, folder)
+            except OSError:
+                continue  # somebody else's, or gone
+            yield _OpenDirectory(folder, parent, name, path)
 
 
 def _empty(folder: int) -> None:
     """Delete the contents of an open directory. Raises OSError, except for entries that are already gone."""
     for name in os.listdir(folder):
-        try:
+        with suppress(FileNotFoundError):
             if stat.S_ISDIR(os.lstat(name, dir_fd=folder).st_mode):
                 shutil.rmtree(name, dir_fd=folder)  # follows no links
             else:
                 os.unlink(name, dir_fd=folder)
-        except FileNotFoundError:
-            pass
 
 
 # -- runs ----------------------------------------------------------------------------------------------------------
 
 
-def _runs() -> Iterator[_OpenRunDirectory]:
+def _runs() -> Iterator[_OpenDirectory]:
     """Find all run directories of this user and this checkout."""
     paths, removed = _paths()
-    for path in sorted(paths):
-        base, name = os.path.split(path)
-        try:
-            parent = os.open(base, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        except OSError:
-            continue
-        with _closing(parent):
-            try:
-                folder = run_directory.open_private(name, parent)
-            except OSError:
-                continue  # somebody else's, or gone
-            with _closing(folder):
-                yield _OpenRunDirectory(folder, parent, name, path)
+    yield from _open_private(sorted(paths))
     for pid, cwd in removed.items():
         try:
             folder = os.open(cwd, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError:
             continue
-        with _closing(folder):
+        try:
             if os.fstat(folder).st_uid == os.geteuid():
-                yield _OpenRunDirectory(folder, None, "", f"the directory of process {pid}, which has been removed")
+                yield _OpenDirectory(folder, None, "", f"the directory of process {pid}, which has been removed")
+        finally:
+            os.close(folder)
 
 
 def _agents(orphans_only: bool) -> list[Agent]:
@@ -234,12 +227,7 @@ def _paths() -> tuple[set[str], dict[int, str]]:
 
     Return the paths of the existing ones, and a map from process id to /proc path for the deleted ones.
     """
-    paths = set()
-    for base in run_directory.search_paths():
-        try:
-            paths |= {os.path.join(base, name) for name in os.listdir(base) if run_directory.is_run_name(name)}
-        except OSError:
-            pass
+    paths = {path for base in run_directory.search_paths() for path in _paths_in(base, run_directory.is_run_name)}
     removed = {}
     for pid in _own_processes():
         cwd = process_table.working_directory(pid)
@@ -254,7 +242,7 @@ def _paths() -> tuple[set[str], dict[int, str]]:
     return paths, removed
 
 
-def _has_master(run: _OpenRunDirectory, owner: Owner | None) -> bool:
+def _has_master(run: _OpenDirectory, owner: Owner | None) -> bool:
     """Check whether a run has a live master, or may still be starting."""
     if run_directory.is_in_use(run.folder):
         return True
@@ -263,13 +251,9 @@ def _has_master(run: _OpenRunDirectory, owner: Owner | None) -> bool:
     return run.parent is not None and time.time() - os.fstat(run.folder).st_mtime < STARTUP_SECONDS
 
 
-def _wait_for_unlock(run: _OpenRunDirectory) -> bool:
+def _wait_for_unlock(run: _OpenDirectory) -> bool:
     """Return whether the run's lock is released soon. A child that was being forked may briefly hold it."""
-    for _ in range(50):
-        if not run_directory.is_in_use(run.folder):
-            return True
-        time.sleep(0.02)
-    return False
+    return Deadline(1.0).poll(lambda: not run_directory.is_in_use(run.folder), 0.02)
 
 
 # -- processes -----------------------------------------------------------------------------------------------------
@@ -284,7 +268,7 @@ def _is_process(pid: int, expected: Process) -> bool:
     return pid == expected.pid and run_directory.process(pid) == expected
 
 
-def _belongs_to_run(pid: int, argv: list[str], run: _OpenRunDirectory, owner: Owner | None) -> bool:
+def _belongs_to_run(pid: int, argv: list[str], run: _OpenDirectory, owner: Owner | None) -> bool:
     """Check whether a process belongs to a run, other than as its master."""
     spawner = owner and owner.spawner
     if spawner and _is_process(pid, spawner):
