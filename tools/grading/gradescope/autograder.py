@@ -27,6 +27,7 @@ from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.results.attention import concerns
 from tools.grading.results.reporters import failure_details, summary
 from tools.grading.results.scoring import RERUN_SECONDS, CaseResult, Grader, rerun
+from tools.grading.results.typed_json import from_json
 from tools.grading.running.grader_failures import GraderError, diagnose
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
@@ -63,7 +64,7 @@ def main(source: Path, root: Path, started: float) -> int:
     if metadata.exists():
         metadata.chmod(0o600)
     prepared = json.loads((source / PREPARED).read_text("utf-8"))
-    cases = [Case.from_dict(case) for case in prepared["cases"]]
+    cases = from_json(tuple[Case, ...], prepared["cases"], source)
     limits, rules = Limits(**prepared["limits"]), SubmissionSettings().changed(prepared["rules"])
     submitters = _submitters(metadata)
     for name, overrides in prepared["exceptions"].items():

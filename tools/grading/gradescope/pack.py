@@ -16,6 +16,7 @@ from base.environment import ROOT
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
+from tools.grading.results.typed_json import to_json
 from tools.grading.running.program import Limits
 
 _MODULES = (
@@ -56,7 +57,7 @@ def pack(
     timeout. *requirements* is a pip requirements file with the packages that submissions may import.
     """
     prepared: dict[str, Any] = {
-        "cases": [case.to_dict() for case in cases],
+        "cases": to_json(cases, Path()),  # The autograder has no Daadkvs to compute them.
         "rules": asdict(rules),
         "exceptions": exceptions,
         "limits": limits._asdict(),

@@ -1,16 +1,10 @@
-"""A test case: a parsed script with its settings and its correct outputs.
-
-Cases are serialized as JSON for the Gradescope autograder, which has no Daadkvs to compute them. Bytes that aren't
-valid UTF-8 become lone surrogates there (PEP 383).
-"""
+"""A test case: a parsed script with its settings and its correct outputs."""
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
 
 from base.formats.commands import Command
-from base.system.text import from_text, to_text
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.settings import CaseSettings
 
@@ -19,14 +13,6 @@ Line = tuple[bytes, bytes]
 
 ERRORS = (b"ERR_KEY", b"ERR_DEP")
 """What a get may print instead of a value."""
-
-
-def _text(data: bytes | None) -> str | None:
-    return None if data is None else to_text(data)
-
-
-def _bytes(text: str | None) -> bytes | None:
-    return None if text is None else from_text(text)
 
 
 @dataclass(frozen=True)
@@ -62,9 +48,9 @@ class Case:
     reasons: Mapping[int, Mapping[bytes, tuple[str, ...]]] = field(default_factory=dict)
     """Explanations of the correct answers, by line and key. `explain` adds them when they are needed."""
     expected_output: bytes | None = field(default=None, compare=False)
-    """The file that `allowed` was read from, if any. It is not serialized."""
+    """The file that `allowed` was read from, if any."""
     overrides_guarantees: bool = field(default=False, compare=False)
-    """Whether that file takes the place of `check = "guarantees"`. It is not serialized."""
+    """Whether that file takes the place of `check = "guarantees"`."""
 
     @cached_property
     def values(self) -> frozenset[bytes]:
@@ -97,60 +83,4 @@ class Case:
             question.index
             for question, lines in zip(self.questions, self.allowed.lines, strict=True)
             if question.key is not None or any(None not in correct for correct in lines.values())
-        )
-
-    def to_dict(self) -> dict[str, Any]:
-        """Convert to JSON values."""
-        return {
-            "name": self.name,
-            "script": [*map(to_text, self.script)],
-            "numbers": list(self.numbers),
-            "commands": [
-                [line, name, ids, to_text(key), to_text(value)]
-                for line, (name, ids, key, value, _) in self.commands.items()
-            ],
-            "questions": [[item.line, item.index, to_text(item.text), _text(item.key)] for item in self.questions],
-            "keys": sorted(map(to_text, self.keys)),
-            "allowed": [
-                [
-                    [to_text(key), [[[_text(line), after] for line, after in correct.items()] for correct in step]]
-                    for key, step in steps.items()
-                ]
-                for steps in self.allowed.steps
-            ],
-            "settings": asdict(self.settings),
-            "reasons": [
-                [line, to_text(key), why] for line, reasons in self.reasons.items() for key, why in reasons.items()
-            ],
-        }
-
-    @staticmethod
-    def from_dict(data: Mapping[str, Any]) -> Case:
-        """Reverse `to_dict`."""
-        questions = [
-            Question(line, index, from_text(text), _bytes(key)) for line, index, text, key in data["questions"]
-        ]
-        steps = [
-            {
-                from_text(key): tuple({_bytes(line): after for line, after in correct} for correct in step)
-                for key, step in item
-            }
-            for item in data["allowed"]
-        ]
-        reasons: dict[int, dict[bytes, tuple[str, ...]]] = {}
-        for line, key, why in data["reasons"]:
-            reasons.setdefault(line, {})[from_text(key)] = tuple(why)
-        return Case(
-            data["name"],
-            tuple(map(from_text, data["script"])),
-            tuple(data["numbers"]),
-            {
-                line: Command(name, tuple(ids), from_text(key), from_text(value))
-                for line, name, ids, key, value in data["commands"]
-            },
-            tuple(questions),
-            frozenset(map(from_text, data["keys"])),
-            Allowed(tuple(steps)),
-            CaseSettings(**{**data["settings"], "tags": tuple(data["settings"]["tags"])}),
-            reasons,
         )

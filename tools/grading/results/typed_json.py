@@ -2,9 +2,11 @@
 
 An object may lack the fields that have defaults, and its unknown fields are ignored. So stored data still opens after a
 field was added or removed. An enum is stored by name, and a path relative to a folder, which may then be moved.
+Invalid UTF-8 becomes lone surrogates (PEP 383). A mapping whose keys aren't strings is a list of pairs.
 """
 
 import os
+from collections.abc import Mapping
 from dataclasses import is_dataclass
 from enum import Enum
 from functools import cache
@@ -31,8 +33,9 @@ def to_json(value: Any, folder: Path) -> Any:
     if isinstance(value, bytes):
         return to_text(value)
     if isinstance(value, dict):
-        return {key: to_json(item, folder) for key, item in value.items()}
-    return [to_json(item, folder) for item in value]
+        pairs = [[to_json(key, folder), to_json(item, folder)] for key, item in value.items()]
+        return dict(pairs) if all(type(key) is str for key in value) else pairs
+    return [to_json(item, folder) for item in (sorted(value) if isinstance(value, frozenset) else value)]
 
 
 def from_json(kind: Any, data: Any, folder: Path) -> Any:
@@ -45,8 +48,11 @@ def from_json(kind: Any, data: Any, folder: Path) -> Any:
     if origin is tuple and type(data) is list:
         kinds = arguments[:1] * len(data) if arguments[-1] is ... else arguments
         return tuple(from_json(one, item, folder) for one, item in zip(kinds, data, strict=True))
-    if origin is dict:
-        return {key: from_json(arguments[1], item, folder) for key, item in data.items()}
+    if origin is frozenset:
+        return frozenset(from_json(arguments[0], item, folder) for item in data)
+    if origin in (dict, Mapping):
+        pairs = data.items() if arguments[0] is str else data
+        return {from_json(arguments[0], key, folder): from_json(arguments[1], item, folder) for key, item in pairs}
     if is_dataclass(kind) or hasattr(kind, "_fields"):
         fields = _fields(kind)
         return kind(**{name: from_json(fields[name], item, folder) for name, item in data.items() if name in fields})

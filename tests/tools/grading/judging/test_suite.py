@@ -12,6 +12,7 @@ from scripts.dev.driver import ROOT
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import MAX_LINES, SuiteError, read_suite, write_template
+from tools.grading.results.typed_json import from_json, to_json
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k first\nput 5 k last\nget 5 k\n"
 
@@ -133,7 +134,7 @@ def test_deeply_nested_header(tests: Path) -> None:
 def test_case_survives_json() -> None:
     script = b"joinServer 0\njoinClient 5 0\nput 5 \xff\xfe caf\xe9\nget 5 \xff\xfe\nprintStore 0"
     test = case(script, tags=["a", "b"], points=2)
-    assert Case.from_dict(json.loads(json.dumps(test.to_dict()))) == test
+    assert from_json(Case, json.loads(json.dumps(to_json(test, Path()))), Path()) == test
 
 
 def test_hint_for_assignment_folder(tmp_path: Path) -> None:
