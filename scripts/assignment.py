@@ -19,7 +19,7 @@ from string import Template
 from tempfile import TemporaryDirectory
 
 from base.system.output_file import naming, write_file
-from control.console.signals import deferred_signals
+from base.system.stop_signals import deferred_signals
 from control.output_paths import OutputError, check_outputs
 from tools.cli.shared import at_least, called, make_parser, run_main
 from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, private_tests

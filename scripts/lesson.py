@@ -25,9 +25,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from base.environment import ROOT
+from base.system.stop_signals import deferred_signals
 from base.system.text import NotTextError, clean, read_file, read_stream
 from checking.outcomes.plan import check_line_count
-from control.console.signals import deferred_signals
 from control.language.examples import example_names, script_path
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import capturing, check_replaceable, write_own

@@ -9,7 +9,6 @@ import errno
 import fcntl
 import os
 import shutil
-import signal
 import stat
 import sys
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from typing import NamedTuple
 
 from base.system.descriptors import possible_descriptors, write_fully
 from base.system.files import write_all
+from base.system.stop_signals import deferred_signals
 
 AnyPath = str | os.PathLike[str]
 
@@ -94,8 +94,7 @@ def _write_stream(path: AnyPath, data: bytes, flags: int) -> None:
 
 def _write_regular(target: Path, data: bytes, like: Path | None) -> None:
     """Create or replace a file. A signal waits until that is done, so only SIGKILL can leave a draft behind."""
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
-    try:
+    with deferred_signals():
         if not os.path.lexists(target):
             _write_and_rename(target, data, like, is_new=True)
         elif target.stat().st_nlink > 1 or not _try_to_replace(target, data, like):
@@ -103,8 +102,6 @@ def _write_regular(target: Path, data: bytes, like: Path | None) -> None:
                 raise OSError(errno.EPERM, f"only its owner can give it the permissions of {like.name}")
             with target.open("r+b", buffering=0) as file:
                 _overwrite(file.fileno(), data, file.readall())
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def _try_to_replace(target: Path, data: bytes, like: Path | None) -> bool:

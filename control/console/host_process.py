@@ -8,12 +8,12 @@ import threading
 from collections.abc import Callable
 
 from base.diagnostics.debugging import BASIC_REPL
-from control.console.signals import SIGNALS
+from base.system.stop_signals import STOP_SIGNALS
 
 
 def run_and_restore(main: Callable[[], int]) -> int:
     """Run *main*, and undo its changes to signal handlers, hooks, streams, the umask and the garbage collector."""
-    handlers = {signum: signal.getsignal(signum) for signum in (*SIGNALS, signal.SIGCHLD)}
+    handlers = {signum: signal.getsignal(signum) for signum in (*STOP_SIGNALS, signal.SIGCHLD)}
     hooks = sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
     blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
     had_basic_repl = bool(os.environ.get(BASIC_REPL))

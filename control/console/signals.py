@@ -1,16 +1,12 @@
-"""Handle the signals that stop a run."""
+"""Handle the signals that stop a run. At the prompt, SIGINT only interrupts the current line or command."""
 
 import signal
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from types import FrameType
 from typing import NoReturn
 
 from base.diagnostics import debugging
-
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-"""The signals that stop a run. At the prompt, SIGINT only interrupts the current line or command."""
+from base.system.stop_signals import STOP_SIGNALS
 
 
 class Stop(BaseException):
@@ -45,9 +41,9 @@ def unraisable(details: sys.UnraisableHookArgs) -> None:
 
 
 def ignore() -> None:
-    """Ignore all of `SIGNALS` from now on."""
+    """Ignore all of `STOP_SIGNALS` from now on."""
     signal.setitimer(signal.ITIMER_REAL, 0)
-    for signum in SIGNALS:
+    for signum in STOP_SIGNALS:
         signal.signal(signum, signal.SIG_IGN)
 
 
@@ -59,21 +55,11 @@ def install(interrupt: signal._HANDLER) -> None:
             signal.signal(signum, stop)
 
 
-@contextmanager
-def deferred_signals() -> Iterator[None]:
-    """Block SIGINT, SIGTERM and SIGHUP until the body has finished. The process must be single-threaded."""
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-
-
 def block() -> None:
-    """Defer `SIGNALS` until `unblock` is called."""
-    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    """Defer `STOP_SIGNALS` until `unblock` is called."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
 
 
 def unblock() -> None:
-    """Deliver `SIGNALS` again, including those that were deferred."""
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+    """Deliver `STOP_SIGNALS` again, including those that were deferred."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)

@@ -18,7 +18,7 @@ from typing import NamedTuple, NoReturn
 
 import master
 from base.diagnostics import module_output
-from control.console.signals import deferred_signals
+from base.system.stop_signals import deferred_signals
 from control.hosts import load_roles
 from control.own_outputs import capturing
 from tools.cli.stopping import END_TIMEOUT_SECONDS, SignalRelay

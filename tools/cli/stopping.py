@@ -9,7 +9,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import NoReturn, Self
 
-from control.console.signals import SIGNALS, deferred_signals
+from base.system.stop_signals import STOP_SIGNALS, deferred_signals
 
 die_with_parent: Callable[[], None] | None = None
 with suppress(ImportError):  # Python can be built without ctypes
@@ -39,7 +39,7 @@ class SignalRelay:
         """The pids. Start and add a child under `deferred_signals`, and remove it when it has been reaped."""
         self._pid = os.getpid()
         self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
-        relayed = [signum for signum in SIGNALS if signal.getsignal(signum) not in (signal.SIG_IGN, None)]
+        relayed = [signum for signum in STOP_SIGNALS if signal.getsignal(signum) not in (signal.SIG_IGN, None)]
         self._handlers = {signum: signal.getsignal(signum) for signum in relayed}
 
     def __enter__(self) -> Self:

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Literal
 
 from base.system.display import counted, listed, printable
+from base.system.stop_signals import deferred_signals
 from control.console.output import terminal
-from control.console.signals import deferred_signals
 from tools.grading.bug_search.descriptions import describe, details
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.saving import save

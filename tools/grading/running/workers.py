@@ -16,7 +16,7 @@ import subprocess
 import sys
 import traceback
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, suppress
 from functools import cached_property
 from itertools import chain
 from pathlib import Path
@@ -26,6 +26,7 @@ from base.environment import ROOT, removed_variables
 from base.system.deadline import Deadline
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
+from base.system.stop_signals import STOP_SIGNALS, deferred_signals
 from tools.grading.running import folders
 from tools.grading.running.core_sharing import CoreSchedule, QuietWatch
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage
@@ -39,7 +40,6 @@ from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspac
 _PARENT_EXIT_SECONDS = 5.0
 """How long a worker waits for its parent to be gone. A dying process closes its sockets before that."""
 
-_STOP_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
 
 _QUIET, _ACTIVE, _RESULT = b"q", b"a", b"r"
 """Each message of a worker starts with one of these. A pickle follows the last."""
@@ -136,7 +136,7 @@ class Workers:
             self._cleanup = cleanup.pop_all()
 
     def __exit__(self, *_: object) -> None:
-        with _stop_signals_blocked():  # `timeout` sends two, and an impatient user more.
+        with deferred_signals():  # `timeout` sends two, and an impatient user more.
             self._cleanup.close()
 
     def run(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, RunResult]]:
@@ -249,7 +249,7 @@ class Workers:
         command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
         variables = removed_variables | os.environ if self._config.inherit else None
         with ours, theirs:  # Our descriptor stays open until the stream is closed too.
-            with _stop_signals_blocked():  # until the worker has its own handlers
+            with deferred_signals():  # until the worker has its own handlers
                 process = subprocess.Popen(command, pass_fds=[theirs.fileno()], env=variables)
             fd = ours.fileno()
             self._workers[fd] = _WorkerProcess(process, ours.makefile("rwb"))
@@ -264,15 +264,6 @@ class Workers:
         status = worker.process.wait()
         folders.remove(self.folder / str(worker.process.pid))
         return status
-
-
-@contextmanager
-def _stop_signals_blocked() -> Iterator[None]:
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
@@ -296,7 +287,7 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
     for signum in (signal.SIGHUP, signal.SIGINT):  # The parent handles these, or dies of them.
         signal.signal(signum, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, shut_down)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _STOP_SIGNALS)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     connection = socket.socket(fileno=fd)
     connection.set_inheritable(False)
     stream = connection.makefile("rwb")
