@@ -29,6 +29,7 @@ from base.formats.messages import (
     Stored,
     Value,
 )
+from base.system.descriptors import write_fully
 from base.system.output_file import open_output
 from base.system.text import to_text
 from control.language.grammar import UncertainPutError
@@ -143,8 +144,8 @@ class History:
         """Write the buffered lines. A failure is reported as a warning."""
         data, self._lines = "".join(self._lines).encode("ascii"), []
         try:
-            while data and self._fd is not None:
-                data = data[os.write(self._fd, data) :]
+            if self._fd is not None:
+                write_fully(self._fd, data)
         except OSError as error:
             self._warn(f"{self.path}: {error.strerror}; the history is incomplete")
             self.close()

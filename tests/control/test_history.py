@@ -3,6 +3,8 @@
 import json
 import os
 import signal
+import socket
+import subprocess
 import sys
 from pathlib import Path
 from random import Random
@@ -14,7 +16,7 @@ from support.errors import died, not_running
 
 from checking.history.verdict import check
 from daadkvs import Run
-from scripts.dev.driver import MasterProcess, run, wait_until
+from scripts.dev.driver import MasterProcess, command, run, wait_until
 from scripts.dev.random_scripts import random_script
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
@@ -281,3 +283,16 @@ def test_full_disk() -> None:
 def test_typos_without_a_success_are_unknown(ending: str, verdict: str, tmp_path: Path) -> None:
     run(f"joinServer 0\njoinClient 5 0\n{ending}", "--history", str(tmp_path / "history"))
     assert check(tmp_path / "history").verdict == verdict
+
+
+def test_non_blocking_socket_gets_the_whole_history(tmp_path: Path) -> None:
+    """The master shares the mode of an inherited socket. The put's lines are longer than the socket can hold."""
+    (script := tmp_path / "script").write_text(f"{PAIR}put 5 k {'v' * 1_000_000}\n")
+    reader, writer = socket.socketpair()
+    writer.setblocking(False)
+    with reader, subprocess.Popen(command("--history", "/dev/stdout", str(script)), stdout=writer) as master:
+        writer.close()
+        small_reads = iter(lambda: reader.recv(64), b"")  # slower than the master
+        (history := tmp_path / "history").write_bytes(b"".join(small_reads))
+    assert master.returncode == 0
+    assert [line["type"] for line in read(history) if line["f"] == "put"] == ["invoke", "ok"]

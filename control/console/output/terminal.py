@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from base.diagnostics import debugging
+from base.system.descriptors import write_fully
 from base.system.display import PASTE_OFF, PASTE_ON
 from base.system.foreground import is_in_foreground
 
@@ -57,10 +58,8 @@ def size(fd: int) -> os.terminal_size:
 
 def write(fd: int, text: str) -> None:
     """Write text to a terminal."""
-    data = text.encode("utf-8", "surrogateescape")
     with suppress(OSError):
-        while data:
-            data = data[os.write(fd, data) :]
+        write_fully(fd, text.encode("utf-8", "surrogateescape"))
 
 
 def draw(fd: int, text: str) -> None:
