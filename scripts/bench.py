@@ -33,7 +33,6 @@ environment.enter(__name__)
 
 import argparse
 import json
-import socket
 import statistics
 import time
 from collections.abc import Callable, Iterable
@@ -42,10 +41,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from control.output_paths import OutputError, check_outputs
+from scripts.dev.baselines import bare_put_seconds
 from scripts.dev.benchmarks import BENCHMARKS, profile
 from scripts.dev.charts import plot
 from scripts.dev.comparison import compare
-from scripts.dev.measure import Row
+from scripts.dev.measure import Row, duration
 from scripts.dev.release_comparison import compare_large_runs, compare_release, comparison_names
 from tools.cli.shared import need, run_main
 
@@ -131,22 +131,19 @@ class Calibration(NamedTuple):
     compute: float
     """Seconds for a loop in Python; the median of several tries."""
     wake: float
-    """Seconds for a thousand round trips between two processes; the median of several tries."""
+    """Seconds for a round trip through three processes; the median of several tries."""
     others: float
     """The share of all processors used by other programs or stolen by the hypervisor."""
 
     def __str__(self) -> str:
-        return (
-            f"a loop {self.compute * 1e3:.1f} ms, 1,000 round trips {self.wake * 1e3:.1f} ms, "
-            f"others use {self.others:.0%} of the processors"
-        )
+        return f"a loop {duration(self.compute)}, a round trip {duration(self.wake)}, other load {self.others:.0%}"
 
 
 def calibrate() -> Calibration:
     """Time a fixed workload, which takes about a second."""
     began, used, own = time.monotonic(), _used(), sum(os.times()[:4])
     compute = statistics.median(_loop() for _ in range(TRIES))
-    wake = statistics.median(_round_trips() for _ in range(TRIES))
+    wake = statistics.median(bare_put_seconds(16, 500) for _ in range(TRIES))
     others = _used() - used - (sum(os.times()[:4]) - own)
     return Calibration(compute, wake, max(0.0, others) / (time.monotonic() - began) / (os.cpu_count() or 1))
 
@@ -157,25 +154,6 @@ def _loop() -> float:
     for number in range(200_000):
         total += number & 7
     return time.perf_counter() - start
-
-
-def _round_trips() -> float:
-    ours, theirs = socket.socketpair()
-    pid = os.fork()
-    if pid == 0:
-        ours.close()
-        while data := theirs.recv(64):
-            theirs.send(data)
-        os._exit(0)
-    theirs.close()
-    start = time.perf_counter()
-    for _ in range(1000):
-        ours.send(b"ping")
-        ours.recv(64)
-    seconds = time.perf_counter() - start
-    ours.close()
-    os.waitpid(pid, 0)
-    return seconds
 
 
 def _used() -> float:
