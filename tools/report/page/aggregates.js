@@ -3,7 +3,7 @@
 // Each bucket of a lane is a stacked bar with a count. A line between two lanes is a bundle of messages, and its
 // thickness grows with their number.
 
-import { count, fitLabel, PLAIN } from "./elements.js";
+import { count, fitLabel, joinData, PLAIN } from "./elements.js";
 
 const BUCKET = 22; // pixels
 const BAR_HEIGHT = 11;
@@ -50,20 +50,16 @@ export function drawAggregates(diagram, layer, top, bottom, from, to) {
       (one) => describeCell(diagram, cellOf(one)),
       (one) => diagram.zoomInto(cellOf(one).first),
     );
-  layer
-    .selectAll("rect.sum")
-    .data(cells.flatMap(({ parts }) => parts))
-    .join("rect")
+  const parts = cells.flatMap((cell) => cell.parts);
+  joinData(layer, "rect.sum", parts)
     .attr("class", ({ markStyle }) => `sum ${markStyle}`)
     .attr("x", ({ x }) => x)
     .attr("width", ({ width }) => width)
     .attr("y", ({ cell }) => cell.y - BAR_HEIGHT / 2)
     .attr("height", BAR_HEIGHT)
     .call(listening, ({ cell }) => cell);
-  layer
-    .selectAll("text.sum")
-    .data(cells.filter((cell) => labelOf(diagram, cell)))
-    .join("text")
+  const labelled = cells.filter((cell) => labelOf(diagram, cell));
+  joinData(layer, "text.sum", labelled)
     .attr("class", ({ counts }) => `label sum${counts.dependency ? " dependency" : ""}`)
     .attr("x", ({ end }) => end + 4)
     .attr("y", ({ y }) => y + 4)
@@ -138,10 +134,7 @@ function drawBundles(diagram, layer, top, bottom) {
     else
       bundles.set(name, { from, to, markStyle, y: (bucket + 0.5) * BUCKET + (markStyle === "moved" ? 8 : 0), size: 1 });
   }
-  layer
-    .selectAll("line.bundle")
-    .data([...bundles.values()])
-    .join("line")
+  joinData(layer, "line.bundle", [...bundles.values()])
     .attr("class", ({ markStyle }) => `bundle ${markStyle}`)
     .attr("x1", ({ from }) => layout.x.get(from))
     .attr("x2", ({ to }) => layout.x.get(to))

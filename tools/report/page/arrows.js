@@ -1,6 +1,6 @@
 // Draws messages as arrows, and highlights the replication paths of the selected writes.
 
-import { PLAIN, pixels, plate, shorten, writeLabels } from "./elements.js";
+import { joinData, PLAIN, pixels, plate, shorten, writeLabels } from "./elements.js";
 import { ROW } from "./layout.js";
 import { describeEvent, describeMessage } from "./tooltip.js";
 
@@ -26,26 +26,17 @@ export function drawArrows(diagram, layer, top, bottom) {
     return `${kind}${message.answer ? " answer" : ""}${isFollowed(diagram, message) ? " on" : ""}`;
   };
   const path = (message) => line(layout, message);
-  layer
-    .selectAll("path.message")
-    .data(visible)
-    .join("path")
+  joinData(layer, "path.message", visible)
     .attr("class", (message) => `message ${markStyle(message)}`)
     .attr("d", path);
-  layer
-    .selectAll("path.tip")
-    .data(dense ? [] : visible)
-    .join("path")
+  joinData(layer, "path.tip", dense ? [] : visible)
     .attr("class", (message) => `tip ${markStyle(message)}`)
     .attr("d", "M0,0L-8,-3.2L-8,3.2Z")
     .attr("transform", (message) => {
       const [[x1, y1], [x2, y2]] = layout.ends(message);
       return `translate(${x2},${y2}) rotate(${(Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI}) translate(-5,0)`;
     });
-  layer
-    .selectAll("path.reach")
-    .data(dense || diagram.isOffscreen ? [] : visible)
-    .join("path")
+  joinData(layer, "path.reach", dense || diagram.isOffscreen ? [] : visible)
     .attr("class", "reach")
     .attr("d", path)
     .attr("data-message", ({ number }) => number)
@@ -71,16 +62,10 @@ export function drawLosses(diagram, layer, top, bottom) {
     0.4 * layout.x.get(sender) + 0.6 * layout.x.get(receiver),
     layout.y[event] + 9,
   ];
-  layer
-    .selectAll("path.message")
-    .data(lost)
-    .join("path")
+  joinData(layer, "path.message", lost)
     .attr("class", ({ answer }) => `message lost${answer ? " answer" : ""}`)
     .attr("d", (loss) => `M${layout.x.get(loss.sender)},${layout.y[loss.event]}L${end(loss)}`);
-  layer
-    .selectAll("path.cross")
-    .data(lost)
-    .join("path")
+  joinData(layer, "path.cross", lost)
     .attr("class", "cross")
     .attr("d", (loss) => `M${end(loss)}m-5,-5l10,10m0,-10l-10,10`)
     .call((crosses) => diagram.listen(crosses, ({ event }) => describeEvent(run, event)));
@@ -94,10 +79,7 @@ export function drawFollowed(diagram, layer) {
     .filter(({ message, event }) => message !== null && run.isRevealed(event))
     .map(({ message }) => run.messages[message])
     .filter((message) => run.endsOf(message).every((process) => layout.x.has(process)));
-  layer
-    .selectAll("path")
-    .data(paths)
-    .join("path")
+  joinData(layer, "path", paths)
     .attr("class", "followed")
     .attr("d", (message) => line(layout, message));
 }
@@ -126,17 +108,14 @@ export function drawMissing(diagram, layer) {
     return [{ from: middle - width / 2, to: middle + width / 2, y: y + 12, line: [from, stop, to], text }];
   });
   const path = (name, d) =>
-    layer
-      .selectAll(`path.${name}`)
-      .data(paths)
-      .join("path")
+    joinData(layer, `path.${name}`, paths)
       .attr("class", name)
       .attr("d", ({ line, y }) => d(line, y - 12));
   path("needed", ([from, stop], y) => `M${from},${y}H${stop}`);
   path("rest", ([, stop, to], y) => `M${stop},${y}H${to}`);
   path("stop", ([, stop], y) => `M${stop},${y - 8}v16`);
-  layer.selectAll("rect").data(paths).join("rect").call(plate);
-  layer.selectAll("text").data(paths).join("text").attr("class", "why").call(writeLabels);
+  joinData(layer, "rect", paths).call(plate);
+  joinData(layer, "text", paths).attr("class", "why").call(writeLabels);
 }
 
 /** Returns each server that has a write after an event, or else a later one, as {holder, write, isLater}. */

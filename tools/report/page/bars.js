@@ -2,7 +2,7 @@
 //
 // Operations that overlap in time are drawn side by side.
 
-import { duration, fitLabel, PLAIN } from "./elements.js";
+import { duration, fitLabel, joinData, PLAIN } from "./elements.js";
 
 const MIN_SIZE = 4; // minimum height and width of a bar, in pixels
 const LABELLED = 14; // minimum height of a labelled bar, in pixels
@@ -20,10 +20,7 @@ export function drawBars(diagram, layer, top, bottom) {
     );
   const x = ({ operation, slot, slots }) => layout.x.get(operation.client) - 8 + (space * slot) / slots.length;
   const width = ({ slots }) => Math.max(MIN_SIZE, space / slots.length - 2);
-  layer
-    .selectAll("rect.bar")
-    .data(bars, ({ number }) => number)
-    .join("rect")
+  joinData(layer, "rect.bar", bars, ({ number }) => number)
     .attr("class", ({ markStyle, on }) => `bar ${markStyle}${on ? " on" : ""}`)
     .attr("data-event", ({ number }) => number)
     .attr("x", x)
@@ -32,17 +29,12 @@ export function drawBars(diagram, layer, top, bottom) {
     .attr("height", ({ begin, end }) => end - begin)
     .attr("rx", 2)
     .call(listening);
-  layer
-    .selectAll("text.bar")
-    .data(
-      bars.filter((bar) => {
-        bar.label = bar.end - bar.begin < LABELLED ? "" : fitLabel(run.events[bar.number].text, width(bar) - 8, PLAIN);
-        if (!bar.label) diagram.unlabelled?.add(bar.number);
-        return bar.label;
-      }),
-      ({ number }) => number,
-    )
-    .join("text")
+  for (const bar of bars) {
+    bar.label = bar.end - bar.begin < LABELLED ? "" : fitLabel(run.events[bar.number].text, width(bar) - 8, PLAIN);
+    if (!bar.label) diagram.unlabelled?.add(bar.number);
+  }
+  const labelled = bars.filter(({ label }) => label);
+  joinData(layer, "text.bar", labelled, ({ number }) => number)
     .attr("class", ({ markStyle }) => `label bar ${markStyle}`)
     .attr("x", (bar) => x(bar) + 4)
     .attr("y", ({ begin, end }) => (begin + end) / 2 + 4)

@@ -1,6 +1,6 @@
 // Charts of staleness, latency and throughput over time. Clicking one selects the nearest event.
 
-import { count, duration, element } from "./elements.js";
+import { count, duration, element, joinData } from "./elements.js";
 import { showTip } from "./tooltip.js";
 
 const HEIGHT = 118;
@@ -163,10 +163,7 @@ export class Charts {
     const scale = d3.scaleLinear([0, d3.max(counts) || 1], [0, 1]).nice(4);
     const { plot, x, y } = this.chart("throughput", title, [], scale, describe);
     const [left, right] = [(bin) => x(bin * width), (bin) => x(Math.min(run.length, (bin + 1) * width))];
-    plot
-      .selectAll("rect")
-      .data(counts)
-      .join("rect")
+    joinData(plot, "rect", counts)
       .attr("class", "count")
       .attr("x", (_, bin) => left(bin))
       .attr("width", (_, bin) => Math.max(1, right(bin) - left(bin) - 1))

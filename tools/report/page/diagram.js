@@ -6,7 +6,7 @@
 import { drawAggregates, isCrowded } from "./aggregates.js";
 import { drawArrows, drawFollowed, drawLosses, drawMissing } from "./arrows.js";
 import { drawBars } from "./bars.js";
-import { count, duration, PLAIN, pixels, plate, writeLabels } from "./elements.js";
+import { count, duration, joinData, PLAIN, pixels, plate, writeLabels } from "./elements.js";
 import { HEAD, headings, Layout, LINE, placeLabels, ROW, scrolled, TIMES, ZOOM_IN_STEP } from "./layout.js";
 import { describeEvent, showTip } from "./tooltip.js";
 
@@ -63,7 +63,7 @@ export class Diagram {
     this.measured = this.size();
     layout.measure(this.scroller.clientWidth, this.scroller.clientHeight);
     this.canvas.style("height", `${layout.height}px`).style("width", `${layout.width}px`);
-    this.drawHeads(this.heads.selectAll("svg").data([0]).join("svg"));
+    this.drawHeads(joinData(this.heads, "svg", [0]));
     this.onlayout();
     this.draw();
   }
@@ -196,10 +196,7 @@ export class Diagram {
   drawHeads(svg) {
     const { layout, run } = this;
     svg.attr("class", "diagram").attr("width", layout.width).attr("height", HEAD);
-    svg
-      .selectAll("text")
-      .data(headings(run, layout))
-      .join("text")
+    joinData(svg, "text", headings(run, layout))
       .attr("class", "head")
       .attr("x", ({ x }) => x)
       .attr("y", ({ y }) => y)
@@ -219,7 +216,7 @@ export class Diagram {
     const { y, view } = layout;
     const from = Math.max(0, d3.bisectLeft(y, top) - (isOffscreen ? 0 : 1));
     const to = d3.bisectRight(y, bottom);
-    const layer = (name) => svg.selectAll(`g.${name}`).data([name]).join("g").attr("class", name);
+    const layer = (name) => joinData(svg, `g.${name}`, [name]).attr("class", name);
     this.crowded = !isOffscreen && isCrowded(layout.marksBetween(from, to).length, bottom - top);
     const styles = this.crowded
       ? ["sums"]
@@ -257,8 +254,8 @@ export class Diagram {
     const from = this.scroller.scrollLeft + TIMES + 8;
     const y = Math.min(this.layout.height, this.scroller.scrollTop + this.viewportHeight) - LINE;
     const notes = omitted ? [{ text, from, to: from + pixels(text, PLAIN), y }] : [];
-    layer.selectAll("rect").data(notes).join("rect").call(plate);
-    layer.selectAll("text").data(notes).join("text").attr("class", "note").call(writeLabels);
+    joinData(layer, "rect", notes).call(plate);
+    joinData(layer, "text", notes).attr("class", "note").call(writeLabels);
   }
 
   /** Draws a band behind each server while the cluster is partitioned. */
@@ -280,10 +277,7 @@ export class Diagram {
       });
     });
     const draw = (name, width) =>
-      layer
-        .selectAll(`rect.${name}`)
-        .data(bands)
-        .join("rect")
+      joinData(layer, `rect.${name}`, bands)
         .attr("class", name)
         .attr("x", ({ x }) => x)
         .attr("width", width)
@@ -311,19 +305,14 @@ export class Diagram {
         segments.push({ x, begin: layout.y[uptime.began], end, dead: false });
       }
     }
-    layer
-      .selectAll("line")
-      .data(segments.filter(({ begin, end }) => begin <= bottom && end >= top))
-      .join("line")
+    const visible = segments.filter(({ begin, end }) => begin <= bottom && end >= top);
+    joinData(layer, "line", visible)
       .attr("class", ({ dead }) => (dead ? "lane dead" : "lane"))
       .attr("x1", ({ x }) => x)
       .attr("x2", ({ x }) => x)
       .attr("y1", ({ begin }) => Math.max(begin, top))
       .attr("y2", ({ end }) => Math.min(end, bottom));
-    layer
-      .selectAll("path")
-      .data(deaths)
-      .join("path")
+    joinData(layer, "path", deaths)
       .attr("class", "mark killed")
       .attr("d", d3.symbol(d3.symbolTimes, this.crowded ? 30 : 110)())
       .attr("transform", ({ process, ended }) => `translate(${layout.x.get(process)},${layout.y[ended]})`)
@@ -341,10 +330,7 @@ export class Diagram {
       last = y;
       times.push(number);
     }
-    (this.clock ?? layer)
-      .selectAll("text")
-      .data(times)
-      .join("text")
+    joinData(this.clock ?? layer, "text", times)
       .attr("class", "axis")
       .attr("x", 8)
       .attr("y", (number) => layout.y[number] + 4)
@@ -352,10 +338,7 @@ export class Diagram {
     const isStable = (number) => run.events[number].kind === "stable" && run.isRevealed(number);
     const stable = this.crowded || !layout.x.size ? [] : d3.range(from, to).filter(isStable);
     const [left, right] = d3.extent([...layout.x.values()]);
-    layer
-      .selectAll("line")
-      .data(stable)
-      .join("line")
+    joinData(layer, "line", stable)
       .attr("class", "stable")
       .attr("x1", left + layout.master)
       .attr("x2", right)
@@ -408,21 +391,15 @@ export class Diagram {
         ({ number }) => describeEvent(run, number),
         ({ number }) => this.onselect(number),
       );
-    layer
-      .selectAll("path")
-      .data(marks, ({ number }) => number)
-      .join("path")
+    joinData(layer, "path", marks, ({ number }) => number)
       .attr("class", ({ markStyle, on }) => `mark ${markStyle}${on ? " on" : ""}`)
       .attr("d", ({ markStyle }) => shapeOf(markStyle))
       .attr("transform", ({ x, y }) => `translate(${x},${y})`)
       .attr("data-event", ({ number }) => number)
       .call(listening);
     const labelled = marks.filter(({ label }) => label);
-    layer.selectAll("rect.plate").data(labelled).join("rect").call(plate);
-    layer
-      .selectAll("text")
-      .data(labelled, ({ number }) => number)
-      .join("text")
+    joinData(layer, "rect.plate", labelled).call(plate);
+    joinData(layer, "text", labelled, ({ number }) => number)
       .attr("class", ({ markStyle, on }) => `label ${markStyle}${on ? " on" : ""}`)
       .attr("x", ({ from }) => from)
       .attr("y", ({ y }) => y + 4)
@@ -435,10 +412,7 @@ export class Diagram {
     const { run, layout, selected } = this;
     const isBar = layout.view === "bars" && run.events[selected]?.operation !== null;
     const ring = selected === null || isBar || !layout.x.has(run.events[selected].process) ? [] : [selected];
-    svg
-      .selectAll("circle.ring")
-      .data(ring)
-      .join("circle")
+    joinData(svg, "circle.ring", ring)
       .attr("class", "ring")
       .attr("r", 9.5)
       .attr("cx", (number) => layout.place(number)[0])
@@ -495,25 +469,19 @@ function drawNames(diagram, layer, pin, top, bottom) {
     names.filter(({ isPinned }) => isPinned),
     ({ y }) => y,
   );
-  layer
-    .selectAll("rect.shelf")
-    .data(low === undefined ? [] : [low + 9])
-    .join("rect")
+  joinData(layer, "rect.shelf", low === undefined ? [] : [low + 9])
     .attr("class", "plate shelf")
     .attr("width", layout.width)
     .attr("y", pin - 100)
     .attr("height", (end) => end - pin + 100)
     .lower();
-  layer.selectAll("rect.plate:not(.shelf)").data(names).join("rect").call(plate);
-  layer
-    .selectAll("rect.colour")
-    .data(names)
-    .join("rect")
+  joinData(layer, "rect.plate:not(.shelf)", names).call(plate);
+  joinData(layer, "rect.colour", names)
     .attr("class", "colour")
     .attr("x", ({ from }) => from - 6)
     .attr("width", 4)
     .attr("y", ({ y }) => y - 6)
     .attr("height", 12)
     .attr("fill", ({ colour }) => colour);
-  layer.selectAll("text").data(names).join("text").attr("class", "name").call(writeLabels);
+  joinData(layer, "text", names).attr("class", "name").call(writeLabels);
 }

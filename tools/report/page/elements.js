@@ -24,6 +24,12 @@ export function joined(nodes, separator) {
   return nodes.flatMap((node, index) => (index ? [separator, node] : [node]));
 }
 
+/** D3's data join: keeps one element per item of *data* in a selection. The *selector* starts with their tag. */
+export function joinData(parent, selector, data, key) {
+  const [tag] = selector.split(".");
+  return parent.selectAll(selector).data(data, key).join(tag);
+}
+
 /** Formats a duration, given in microseconds, with a suitable unit. */
 export function duration(us) {
   if (us >= 1e6) return `${d3.format(",.3~f")(us / 1e6)} s`;

@@ -1,6 +1,6 @@
 // Exports the diagram as an SVG file, or in strips that flow over printed pages.
 
-import { byId, element, PLAIN, paragraph, pixels, writeLabels } from "./elements.js";
+import { byId, element, joinData, PLAIN, paragraph, pixels, writeLabels } from "./elements.js";
 import { HEAD, ROW } from "./layout.js";
 import { offscreen, omissionsOf } from "./offscreen.js";
 
@@ -29,7 +29,7 @@ export function toSvg(diagram) {
     to: 8 + pixels(text, PLAIN),
     y: NOTE * (row + 0.7),
   }));
-  svg.selectAll("text.note").data(notes).join("text").attr("class", "note").call(writeLabels);
+  joinData(svg, "text.note", notes).attr("class", "note").call(writeLabels);
   const above = NOTE * notes.length;
   heads.attr("y", above);
   inner.attr("y", above + HEAD);
