@@ -34,7 +34,7 @@ from control.own_outputs import capturing, check_replaceable, write_own
 from control.settings import check_trace_folder
 from scripts import check, report
 from scripts.generate import add_options
-from tools.cli.shared import make_parser, run_main
+from tools.cli.shared import fail, make_parser, run_main
 from tools.cli.stopping import SignalRelay
 from tools.report.paths import short_names
 from tools.workload import Workload, WorkloadPlan
@@ -59,11 +59,9 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             write_own(copy, options.script)
         return _teach(folder, options.name)
     except OutputError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 2
+        return fail(str(error))
     except OSError as error:
-        print(f"error: {error.filename or 'standard input'}: {error.strerror}", file=sys.stderr)
-        return 2
+        return fail(f"{error.filename or 'standard input'}: {error.strerror}")
 
 
 def _teach(folder: Path, name: str | None) -> int:

@@ -33,7 +33,7 @@ from checking.outcomes.render import page, text, to_dict
 from control.console.command_line import API_VARIABLE
 from control.language.examples import script_path
 from control.output_paths import OutputError, check_outputs
-from tools.cli.shared import at_least, make_parser, progress_if_slow, run_main
+from tools.cli.shared import at_least, fail, make_parser, progress_if_slow, run_main
 from tools.cli.stopping import try_to_die_with_parent
 
 DEFAULT_SCHEDULES = 20
@@ -84,17 +84,14 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         script = read_stream(sys.stdin.buffer) if arguments.script == "-" else read_file(Path(arguments.script))
         check_line_count(script, arguments.script)
     except OutputError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 2
+        return fail(str(error))
     except OSError as error:
-        print(f"error: {arguments.script}: {error.strerror}", file=sys.stderr)
-        return 2
+        return fail(f"{arguments.script}: {error.strerror}")
     try:
         with progress_if_slow("searching for outputs …"):
             found = outcomes(script, limit=arguments.limit, deaths=arguments.deaths)
     except (NotTextError, UnsupportedCommandError) as error:
-        print(f"error: {arguments.script}: {error}", file=sys.stderr)
-        return 2
+        return fail(f"{arguments.script}: {error}")
     if arguments.report:
         name = "standard input" if arguments.script == "-" else Path(arguments.script).name
         with progress_if_slow(FINDING_SCHEDULES):
@@ -102,8 +99,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         try:
             write_file(arguments.report, html.encode())
         except OSError as error:
-            print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
-            return 2
+            return fail(f"{arguments.report}: {error.strerror}")
     if arguments.forced is not None:
         return _print_script(found, arguments.forced)
     if arguments.json:
@@ -121,8 +117,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
 def _print_script(found: Outcomes, number: int) -> int:
     """Print the script that forces an output, and return the exit status."""
     if number > len(found.outcomes):
-        print(f"error: there is no output {number}; the list ends with output {len(found.outcomes)}", file=sys.stderr)
-        return 2
+        return fail(f"there is no output {number}; the list ends with output {len(found.outcomes)}")
     try:
         with progress_if_slow(FINDING_SCHEDULES):
             script = forcing_script(found, found.outcomes[number - 1])

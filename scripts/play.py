@@ -27,7 +27,7 @@ from control.console import signals
 from control.console.command_line import seconds
 from control.console.output.help import SUMMARIES
 from control.language.examples import script_path
-from tools.cli.shared import called, make_parser, open_in_browser, run_main
+from tools.cli.shared import called, fail, make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import MAX_REQUEST_BYTES, WebServer
@@ -58,24 +58,19 @@ def _serve(api: PlayApi, options: argparse.Namespace) -> int:
             path = Path(script_path(options.script))
             api.open(read_file(path, MAX_REQUEST_BYTES), path.name)
     except OSError as error:
-        return _fail(f"{options.script}: {error.strerror}")
+        return fail(f"{options.script}: {error.strerror}")
     except (NotTextError, UnsupportedCommandError) as error:
-        return _fail(f"{options.script}: {error}")
+        return fail(f"{options.script}: {error}")
     try:
         server = WebServer(api, options.port)
     except OSError as error:
-        return _fail(f"port {options.port}: {error.strerror}")
+        return fail(f"port {options.port}: {error.strerror}")
     print(f"{server.url}\nOpen this address in a browser on this machine. Ctrl-C stops the cluster.", flush=True)
     if not options.no_browser:
         open_in_browser(server.ticket_url, "the page")
     server.serve_until_idle()
     print("Stopping the cluster: no page has been open for ten minutes.", flush=True)
     return 0
-
-
-def _fail(message: str) -> int:
-    print(f"error: {message}", file=sys.stderr)
-    return 2
 
 
 def _parse_options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:

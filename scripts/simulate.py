@@ -36,7 +36,7 @@ from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import ScheduleStep
 from control.output_paths import OutputError, check_outputs
-from tools.cli.shared import at_least, need, run_main, show_progress
+from tools.cli.shared import at_least, fail, need, run_main, show_progress
 
 
 def check(options: argparse.Namespace) -> int:
@@ -81,11 +81,9 @@ def replay(path: Path) -> int:
     try:
         schedule = _read(path)
     except OSError as error:
-        print(f"error: {path}: {error.strerror}", file=sys.stderr)
-        return 2
+        return fail(f"{path}: {error.strerror}")
     except (NotTextError, ValueError) as error:
-        print(f"error: {path}: {error}", file=sys.stderr)
-        return 2
+        return fail(f"{path}: {error}")
     try:
         run_in_memory(schedule, lambda step: print(step, flush=True))
     except Exception as error:
