@@ -21,7 +21,7 @@ from tempfile import TemporaryDirectory
 from base.system.output_file import naming, write_file
 from base.system.stop_signals import deferred_signals
 from control.output_paths import OutputError, check_outputs
-from tools.cli.shared import at_least, called, make_parser, run_main
+from tools.cli.shared import add_requirement_options, at_least, called, make_parser, run_main
 from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, private_tests
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import ASSIGNMENT, FILE, read_suite
@@ -78,20 +78,8 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         "daadkvs autograder homework/private-tests --total-time 40",
     )
     parser.add_argument("folder", type=Path, metavar="DIR", help="where to write the assignment")
-
-    add = parser.add_argument_group("what is required").add_argument
-    add("--durable", action="store_true", help="also require that a killed server keeps its data")
-    add(
-        "--no-client-cache",
-        dest="client_cache",
-        action="store_false",
-        help="forbid clients to answer from their own cache",
-    )
-    add(
-        "--allow-err-key",
-        action="store_true",
-        help="accept ERR_KEY instead of ERR_DEP if the server has no value for the key",
-    )
+    add_requirement_options(parser)
+    parser.set_defaults(client_cache=True)
 
     add = parser.add_argument_group("hidden tests").add_argument
     add(

@@ -30,7 +30,7 @@ from typing import Any, NamedTuple
 from base.system.display import listed, printable
 from control.console import signals
 from control.output_paths import OutputError
-from tools.cli.shared import at_least, between, fail, make_parser, run_main
+from tools.cli.shared import add_requirement_options, at_least, between, fail, make_parser, run_main
 from tools.grading.bug_search.report import SearchReport, hide_progress
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.saving import check_folder
@@ -182,21 +182,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     )
     add("--timeout", type=between(0.001), metavar="SECONDS", help="time limit for one script (default: 10)")
 
-    add = parser.add_argument_group("what is required").add_argument
-    add("--durable", action="store_const", const=True, help="a killed server must keep its data")
-    add(
-        "--no-client-cache",
-        dest="client_cache",
-        action="store_const",
-        const=False,
-        help="a client must not answer from its own cache",
-    )
-    add(
-        "--allow-err-key",
-        action="store_const",
-        const=True,
-        help="a get may print ERR_KEY instead of ERR_DEP if its server has no value for the key",
-    )
+    add = add_requirement_options(parser).add_argument
     add("--strict", action="store_true", help="require Daadkvs's own semantics, not only the guarantees")
 
     add = parser.add_argument_group("the search").add_argument

@@ -126,6 +126,18 @@ def fail(message: str) -> int:
     return 2
 
 
+def add_requirement_options(parser: argparse.ArgumentParser) -> argparse._ArgumentGroup:
+    """Add the options that change the guarantees, and return their group. An option that isn't given is None."""
+    group = parser.add_argument_group("what is required")
+    for option, setting, value, description in (
+        ("--durable", "durable", True, "a killed server must keep its data"),
+        ("--no-client-cache", "client_cache", False, "a client must not answer from its own cache"),
+        ("--allow-err-key", "allow_err_key", True, "accept ERR_KEY for ERR_DEP if the server has no value for the key"),
+    ):
+        group.add_argument(option, dest=setting, action="store_const", const=value, help=description)
+    return group
+
+
 def at_least(smallest: int) -> Callable[[str], int]:
     """Return an argparse type for integers of at least *smallest*."""
 
