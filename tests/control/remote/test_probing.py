@@ -14,6 +14,7 @@ pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.t
 from base.rpc import addresses, tls, transport
 from control.membership import ServerEntry
 from control.probing import probe_servers
+from control.remote.backend import HostInfo
 from control.remote.certificates import CertificateAuthority
 from control.remote.host import RemoteHost
 from scripts.dev.driver import LIMIT_SECONDS
@@ -25,9 +26,10 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="runs on several
 def host() -> Iterator[RemoteHost]:
     tls.use(CertificateAuthority().issue("a test"))
     with ThreadPoolExecutor(1) as thread, addresses.listen(addresses.new_address("tls:127.0.0.1", "agent")) as agent:
+        agent.settimeout(LIMIT_SECONDS)  # or a failure below would wait for ever
         admitted = thread.submit(agent.admit)
         greeting = {"address": agent.address, "largest timestamp": 0, "stores": ""}
-        host = RemoteHost(None, greeting, None, {}, LIMIT_SECONDS, LIMIT_SECONDS)
+        host = RemoteHost(HostInfo("alpha"), greeting, None, {}, LIMIT_SECONDS, LIMIT_SECONDS)
         with admitted.result(), closing(host._agent):
             yield host
 
