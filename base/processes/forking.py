@@ -16,6 +16,7 @@ from itertools import pairwise
 from base.diagnostics import debugging, module_output, tagged_output
 from base.rpc import addresses, interrupts, transport
 from base.system.descriptors import open_files, possible_descriptors
+from base.system.stop_signals import STOP_SIGNALS
 
 setproctitle: Callable[[str], None] | None = None
 if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
@@ -23,7 +24,7 @@ if sys.platform != "darwin":  # on macOS, merely importing it can crash the proc
         from setproctitle import setproctitle
 
 
-TERMINAL_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
+TERMINAL_SIGNALS = (*STOP_SIGNALS, signal.SIGTSTP)
 """The signals that a terminal sends to every process started from it."""
 
 

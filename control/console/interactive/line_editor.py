@@ -33,6 +33,7 @@ from prompt_toolkit.search import SearchDirection, accept_search, start_search, 
 from prompt_toolkit.styles import Style
 
 from base.diagnostics import debugging
+from base.system.stop_signals import STOP_SIGNALS
 from base.system.text import from_text, read_stream, split_lines, to_text
 from control.console.interactive.completion import Suggestion, hint, split
 from control.console.interactive.key_input import KeyInput
@@ -139,7 +140,7 @@ class LineEditor:
             if loop is not None:
                 loop.call_soon_threadsafe(self._abort)
 
-        handlers = {signum: signal.getsignal(signum) for signum in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)}
+        handlers = {signum: signal.getsignal(signum) for signum in STOP_SIGNALS}
         for signum, handler in handlers.items():
             if callable(handler):  # ignored signals stay ignored
                 signal.signal(signum, defer)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from base.diagnostics import module_output
+from base.system.stop_signals import STOP_SIGNALS
 from tools.grading.running import isolation
 from tools.grading.running.filesystem import enter_private_root
 from tools.grading.running.process_tree import has_children, reap
@@ -48,7 +49,7 @@ def become_program(program: Program, rlimits: Mapping[int, int], streams: Sequen
             os.dup2(fd, number)
             os.close(fd)
         os.setsid()
-        for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGPIPE, signal.SIGXFSZ):
+        for signum in (*STOP_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(signum, signal.SIG_DFL)
         _drop_privileges(program.user)
         if not program.setuid:

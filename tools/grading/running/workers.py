@@ -40,7 +40,6 @@ from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspac
 _PARENT_EXIT_SECONDS = 5.0
 """How long a worker waits for its parent to be gone. A dying process closes its sockets before that."""
 
-
 _QUIET, _ACTIVE, _RESULT = b"q", b"a", b"r"
 """Each message of a worker starts with one of these. A pickle follows the last."""
 
