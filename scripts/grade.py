@@ -37,7 +37,17 @@ from base.system.process_table import HAS_PROC
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
-from tools.cli.shared import at_least, between, fail, make_parser, need, print_messages, run_main, show_progress
+from tools.cli.shared import (
+    MAX_MESSAGE_LENGTH,
+    at_least,
+    between,
+    fail,
+    make_parser,
+    need,
+    print_messages,
+    run_main,
+    show_progress,
+)
 from tools.grading.intake.archives import SUFFIXES as ARCHIVES
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
@@ -78,8 +88,6 @@ from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
 MIB = 1 << 20
-
-_MAX_NOTE_LENGTH = 1000
 
 _TEST_FILE = re.compile(r"^tests\.toml$|[._-](out|output|ans|answers?|expected)(\.[a-z]+)?$", re.IGNORECASE)
 
@@ -310,7 +318,7 @@ def _print_closing_notes(
         lines.append(f"note: {options.gradebook} has the grades{scaled}. {advice}")
         lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
-    lines = [printable(line, _MAX_NOTE_LENGTH) for line in lines]
+    lines = [printable(line, MAX_MESSAGE_LENGTH) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:

@@ -190,10 +190,9 @@ def _help(parser: argparse.ArgumentParser) -> str:
     """Build the text of --help: the options, followed by the commands."""
     from control.console.output.help import SUMMARIES  # scripts start faster without it
 
-    commands = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
-    interactive = "\n".join(
-        f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.INTERACTIVE_COMMANDS
-    )
+    entries = {name: f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.ALL_COMMANDS}
+    commands = "\n".join(entries[name] for name in grammar.COMMANDS)
+    interactive = "\n".join(entries[name] for name in grammar.INTERACTIVE_COMMANDS)
     parser.epilog = (
         f"example:\n  %(prog)s --show tour\n\n"
         f"commands:\n{commands}\n\ninteractive commands (at the prompt only; Tab completes):\n{interactive}\n\n"

@@ -27,7 +27,7 @@ _WITHOUT_MAKE = "python3 -m daadkvs"
 
 _SLOW_SECONDS = 2.0
 
-_MAX_MESSAGE_LENGTH = 1000
+MAX_MESSAGE_LENGTH = 1000
 
 
 def called() -> str:
@@ -117,7 +117,7 @@ def output_gone(error: OSError) -> int:
 def print_messages(severity: str, messages: Iterable[str]) -> None:
     """Print each message as one line on stderr, escaped and shortened, after a *severity* such as "warning"."""
     for message in messages:
-        print(f"{severity}: {printable(message, _MAX_MESSAGE_LENGTH)}", file=sys.stderr)
+        print(f"{severity}: {printable(message, MAX_MESSAGE_LENGTH)}", file=sys.stderr)
 
 
 def fail(message: str) -> int:

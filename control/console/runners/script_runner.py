@@ -66,7 +66,6 @@ class ScriptRunner:
         """*own_outputs* comes from `find_own_outputs`. Such scripts are skipped, since they could grow for ever."""
         self._runner = runner
         self._own_outputs = own_outputs
-        self._arguments = runner.arguments
         self._format_line = line_formatter(1)
         self._planner: BatchPlanner
         cluster = runner.cluster
@@ -79,7 +78,7 @@ class ScriptRunner:
 
     def run(self, name: str) -> None:
         """Run the script in a file, or on standard input if *name* is "-"."""
-        runner, arguments = self._runner, self._arguments
+        runner, arguments = self._runner, self._runner.arguments
         file = None if name == "-" else name
         runner.output.begin_file(file)
         if name in self._own_outputs:
@@ -118,7 +117,7 @@ class ScriptRunner:
             commands = 0
             if pending is None:
                 script.reader.wait()
-                may_batch = self._arguments.batching and script.reader.has_backlog()
+                may_batch = self._runner.arguments.batching and script.reader.has_backlog()
                 if may_batch and not (commands := self._run_joins(script)):
                     pending = self._collect(script)
             if pending is not None:
@@ -157,7 +156,7 @@ class ScriptRunner:
 
     def _collect(self, script: Script) -> PendingBatch | None:
         """Take the waiting lines that can form a batch, or return None if there are none. Never blocks."""
-        first, is_json = script.number + 1, self._arguments.json
+        first, is_json = script.number + 1, self._runner.arguments.json
         draft = BatchDraft(self._runner.cluster.members, is_json, not self._planner.knows_misses(first))
         batch = draft.batch
 
