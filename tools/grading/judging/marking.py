@@ -243,10 +243,12 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
 
 def is_correct(case: Case, output: ParsedOutput) -> bool:
     """Check a complete output as `compare_output` does, but without the slow search for a wrong output's best mark."""
+    if output.noise:
+        return False
     free, guess = case.settings.order == "free", _natural_ends(case, output)
     matched = match(case.questions, output.answers, case.allowed, free, guess=guess, only_flawless=True)
     scored = _score_all(case, matched, finished=True)
-    return scored.gained == scored.total and not output.noise
+    return scored.gained == scored.total
 
 
 def _differences(
