@@ -48,6 +48,7 @@ from tools.cli.shared import (
     run_main,
     show_progress,
 )
+from tools.grading.execution.grader import Grader, collect
 from tools.grading.intake.archives import SUFFIXES as ARCHIVES
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
@@ -80,7 +81,7 @@ from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
 from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import FORMATS, text
-from tools.grading.results.scoring import CaseResult, Grader, collect, total_points
+from tools.grading.results.scoring import CaseResult, total_points
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, exit_message
 from tools.grading.running.launch import user_problem

@@ -5,11 +5,13 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from base.system.display import printable
+from tools.grading.execution.inputs import input_of
+from tools.grading.execution.reruns import rerun
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
-from tools.grading.results.scoring import CaseResult, input_of, rerun
+from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import GraderError, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers

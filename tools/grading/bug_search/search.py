@@ -19,6 +19,7 @@ from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
+from tools.grading.execution.reruns import RERUN_SECONDS
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
@@ -27,7 +28,6 @@ from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
-from tools.grading.results.scoring import RERUN_SECONDS
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10

@@ -19,6 +19,8 @@ from typing import Any, NoReturn
 
 from base.system.display import listed, printable
 from base.system.output_file import write_file
+from tools.grading.execution.grader import Grader
+from tools.grading.execution.reruns import RERUN_SECONDS, rerun
 from tools.grading.gradescope.schedule import CaseProgress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
@@ -26,7 +28,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.results.attention import concerns
 from tools.grading.results.reporters import failure_details, summary
-from tools.grading.results.scoring import RERUN_SECONDS, CaseResult, Grader, rerun
+from tools.grading.results.scoring import CaseResult
 from tools.grading.results.typed_json import from_json
 from tools.grading.running.grader_failures import GraderError, diagnose
 from tools.grading.running.program import Limits

@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from tools.grading.execution.inputs import input_of
 from tools.grading.judging.case import Case
-from tools.grading.results.scoring import CaseResult, input_of
+from tools.grading.results.scoring import CaseResult
 
 _RESERVED_SHARE = 0.5
 """The part of the time that the first pass divides among all runs in advance."""

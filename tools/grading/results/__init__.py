@@ -1,6 +1,6 @@
 """From marks to what people read.
 
-scoring                          runs all tests and adds up the marks
+scoring                          the results of tests and submissions, and their scores
 attention                        what the teacher should check, and which doubts withhold a mark
 record, recorded_submission      the record of a class's marks, from which every output is made
 record_file, typed_json          store it beside the CSV file; record_version_1 converts those of release 0.9.0

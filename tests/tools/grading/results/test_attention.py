@@ -7,11 +7,12 @@ import pytest
 from support import cases
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
+from tools.grading.execution.grader import has_answers
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.attention import concerns, doubt
-from tools.grading.results.scoring import CaseResult, has_answers
+from tools.grading.results.scoring import CaseResult
 from tools.grading.running.program import RunResult
 
 ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]

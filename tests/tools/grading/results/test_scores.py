@@ -3,9 +3,11 @@
 import pytest
 from support.cases import case
 
+from tools.grading.execution.grader import collect, has_answers
+from tools.grading.execution.inputs import input_of
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.marking import Mark
-from tools.grading.results.scoring import CaseResult, SubmissionResult, collect, has_answers, input_of
+from tools.grading.results.scoring import CaseResult, SubmissionResult
 
 START = b"joinServer 0\njoinClient 5 0\nput 5 a b\nput 5 c d\nget 5 a\n"
 

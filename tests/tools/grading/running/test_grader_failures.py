@@ -18,9 +18,9 @@ from support.sources import copy_sources, edit
 
 import scripts.grade
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.execution.grader import Grader, collect
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
-from tools.grading.results.scoring import Grader, collect
 from tools.grading.running.program import Input, Limits
 from tools.grading.running.workers import Workers
 from tools.grading.running.workspace import Job

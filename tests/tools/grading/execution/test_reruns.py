@@ -10,10 +10,11 @@ import pytest
 from support.cases import case
 from support.grades import grade, hand_in
 
+from tools.grading.execution.grader import Grader
+from tools.grading.execution.reruns import rerun_jobs
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import RERUN
-from tools.grading.results.scoring import Grader, rerun_jobs
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
