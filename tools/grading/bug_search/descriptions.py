@@ -10,6 +10,7 @@ from tools.grading.judging.marking import summarize
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
+from tools.grading.results.reporters import limits_of_reruns
 
 STDIN_HINT = "The script comes on stdin, not as a file argument."
 
@@ -34,6 +35,7 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     yield from (f"Also: {printable(summarize(other, run), 500)}" for other in mark.violations if other != violation)
     if finding.repetitions > 1 and not finding.reproduced:
         yield "The script failed once but passed when it was repeated, so this is probably a race condition."
+    yield from limits_of_reruns([mark])
     if finding.out_of_time:
         yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
     if violation.kind is Kind.MISSING_ERR_DEP:
@@ -59,8 +61,11 @@ def details(finding: Finding) -> Iterator[str]:
 def _script(finding: Finding) -> Iterator[str]:
     """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
     violation, (case, run, mark) = finding.violation, finding.trial
-    answers = check_run(case, run).answers if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds) else {}
-    accused = {difference.line: difference.got for difference in mark.differences}  # A rerun may have measured them.
+    answers, accused = {}, {}
+    if not mark.is_closest_match:
+        accused = {difference.line: difference.got for difference in mark.differences}
+        if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds):
+            answers = check_run(case, run).answers
     finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds
     relevant = set(relevant_lines(case, violation))
     shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}

@@ -6,11 +6,12 @@ from typing import NamedTuple
 
 from base.system.display import printable
 from tools.grading.execution.inputs import input_of
-from tools.grading.execution.reruns import rerun
+from tools.grading.execution.reruns import Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
+from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import GraderError, failure_of_run
 from tools.grading.running.program import Limits, RunResult
@@ -46,12 +47,17 @@ def evaluate(case: Case, run: RunResult) -> Trial:
         return Trial(case, run, compared)
     if mark.violations:
         return Trial(case, run, mark)
-    violation = RunViolation(Kind.UNEXPECTED, 0, " ".join(compared.notes))
-    for wrong in compared.differences[:1]:
-        got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in (wrong.got, *wrong.expected))
-        message = f"Line {wrong.line} printed {got} instead of {' or '.join(expected)}."
-        violation = RunViolation(Kind.UNEXPECTED, wrong.line, message)
-    return Trial(case, run, compared._replace(violations=(violation,)))
+    return Trial(case, run, compared._replace(violations=(_unexpected_output(compared),)))
+
+
+def _unexpected_output(mark: Mark) -> RunViolation:
+    """Describe the first difference from the correct outputs as a violation."""
+    if not mark.differences:
+        return RunViolation(Kind.UNEXPECTED, 0, " ".join(mark.notes))
+    wrong = mark.differences[0]
+    got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in (wrong.got, *wrong.expected))
+    subject = f"The closest match for line {wrong.line} is" if mark.is_closest_match else f"Line {wrong.line} printed"
+    return RunViolation(Kind.UNEXPECTED, wrong.line, f"{subject} {got} instead of {' or '.join(expected)}.")
 
 
 class TrialRunner:
@@ -66,6 +72,7 @@ class TrialRunner:
         self._workers = workers
         self._slowest = 0.0  # the longest run that did not time out, in seconds
         self._hangs = False
+        self._is_misaligned = False  # whether a failure so far has had missing or extra answers
 
     def run(self, cases: Sequence[Case]) -> Iterator[Trial]:
         """Run cases in parallel, and yield each trial when it ends. Nothing else may run until the last one.
@@ -83,10 +90,20 @@ class TrialRunner:
             yield trial if self._hangs else self._repeat_with_more_time(trial)
 
     def explain(self, trial: Trial, seconds: float) -> Trial:
-        """Return a failed trial with what reruns on the start of its script have found within this time."""
-        results = [CaseResult(trial.case, 1, (trial.mark,), 0, failed_runs={trial.mark: trial.run})]
-        rerun(self._program, results, self._workers, Limits(), seconds)
-        return trial._replace(mark=results[0].shown)
+        """Return a failed trial with what reruns on the start of its script have found within this time.
+
+        Once a trial has had missing or extra answers, unconfirmed findings are withdrawn from all that follow.
+        """
+        result = CaseResult(trial.case, 1, (trial.mark,), 0, failed_runs={trial.mark: trial.run})
+        reruns = Reruns(self._program, [result], Limits(), seconds)
+        reruns.run(self._workers)
+        mark = reruns.results()[0].shown
+        self._is_misaligned |= mark.is_misaligned
+        if self._is_misaligned:
+            mark = withdraw_if_unconfirmed(mark)
+        if Kind.UNEXPECTED in trial.kinds and mark.differences:  # Its answer may now be only the closest match.
+            mark = mark._replace(violations=(_unexpected_output(mark),))
+        return trial._replace(mark=mark)
 
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
         """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""

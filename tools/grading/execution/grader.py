@@ -1,4 +1,9 @@
-"""Running every submission on every test."""
+"""Running every submission on every test.
+
+A submission's marks are final when its last test ends. Its reruns follow, and change only the explanations. In
+namespaces they go ahead of the other submissions' tests, so that its result is printed soon. Without namespaces they
+wait until all tests have ended, because a file that they leave behind could lower another student's mark.
+"""
 
 import re
 from collections import defaultdict, deque
@@ -8,13 +13,13 @@ from functools import partial
 from typing import NamedTuple
 
 from tools.grading.execution.inputs import input_of
-from tools.grading.execution.reruns import RERUN_SECONDS, RerunJobs, rerun_jobs
+from tools.grading.execution.reruns import RERUN_SECONDS, Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import Mark, mark
+from tools.grading.judging.marking import mark
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
-from tools.grading.results.scoring import CaseResult, SubmissionResult, result_of
+from tools.grading.results.scoring import CaseResult, SubmissionResult, combine_runs, result_of
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -25,6 +30,149 @@ _MAX_LINES, _MAX_LINE_BYTES = 100, 1_000
 
 _MAX_KEPT_BYTES = 1 << 20
 """How much of an output is kept for its reruns."""
+
+
+class Graded(NamedTuple):
+    """The result of one submission."""
+
+    position: int
+    """The submission's index among those that are graded."""
+    result: SubmissionResult
+    is_final: bool = True
+    """False if the reruns are still to come. The same marks are then reported again, with better explanations."""
+
+
+class _TestToken(NamedTuple):
+    """Identifies the run of a test by the indexes of its submission and its case."""
+
+    submission: int
+    case: int
+
+
+class _RerunToken(NamedTuple):
+    """Identifies a rerun."""
+
+    submission: int
+    reruns: Reruns
+
+
+class Grader:
+    """Grades some submissions on the same cases."""
+
+    def __init__(
+        self,
+        submissions: Sequence[Submission],
+        cases: Sequence[Case],
+        workers: Workers,
+        limits: Limits,
+        explain: Callable[[Case], Case] | None = None,
+    ) -> None:
+        """Run with these *limits* and each case's own timeout. *explain* is called when a case first fails."""
+        self._submissions = submissions
+        self._cases = list(cases)
+        self._workers = workers
+        self._limits = limits
+        self._explain = explain
+        self._explained: set[int] = set()
+        self._runs: defaultdict[_TestToken, list[CaseResult]] = defaultdict(list)  # of unfinished tests
+        self._tests: defaultdict[int, list[CaseResult]] = defaultdict(list)  # of unfinished submissions
+        self._abandoned: set[int] = set()  # the submissions on which the grader has failed
+        self._waiting_reruns: deque[Job] = deque()
+
+    def grade(self, on_test_done: Callable[[], None] = lambda: None) -> Iterator[Graded]:
+        """Run all tests and reruns. Yield each submission's result as soon as its marks are final.
+
+        If the grader fails on a submission, its result has that problem instead of marks. Raises GraderError.
+        """
+        for index, submission in enumerate(self._submissions):
+            if submission.problem:
+                yield Graded(index, result_of(submission, (), self._cases))
+        for job, run in self._run_jobs():
+            if isinstance(job.token, _RerunToken):
+                yield from self._continue_reruns(job.token, run)
+            elif job.token.submission not in self._abandoned:
+                yield from self._add_run(job.token, run, on_test_done)
+
+    def _run_jobs(self) -> Iterator[tuple[Job, RunResult]]:
+        """Run the tests, and the reruns that are added meanwhile."""
+        tests = (job for job in self._test_jobs() if job.token.submission not in self._abandoned)
+
+        def next_job() -> Job | None:
+            return self._waiting_reruns.popleft() if self._waiting_reruns else next(tests, None)
+
+        if len(self._submissions) > 1 and not self._workers.has_namespaces:
+            yield from self._workers.run(tests)
+        yield from self._workers.run(iter(next_job, None))
+        while self._waiting_reruns:  # They were added after the workers had found no more jobs.
+            yield from self._workers.run(iter(next_job, None))
+
+    def _test_jobs(self) -> Iterator[Job]:
+        for index, submission in enumerate(self._submissions):
+            if submission.problem:
+                continue
+            for number, case in enumerate(self._cases):
+                job = _test_job(submission, case, self._limits)._replace(token=_TestToken(index, number))
+                yield from [job] * case.settings.runs
+
+    def _add_run(self, token: _TestToken, run: RunResult, on_test_done: Callable[[], None]) -> Iterator[Graded]:
+        """Mark the run of a test. After a submission's last one, yield its result and start its reruns."""
+        index, submission = token.submission, self._submissions[token.submission]
+        case = self._cases[token.case]
+        try:
+            self._runs[token].append(_mark_run(submission, case, run, partial(self._with_reasons, token.case)))
+        except Exception as error:
+            self._abandoned.add(index)
+            yield Graded(index, result_of(submission.ungraded(diagnose(error)), (), self._cases))
+            return
+        if len(self._runs[token]) < case.settings.runs:
+            return
+        self._tests[index].append(combine_runs(case, token.case + 1, self._runs.pop(token)))
+        on_test_done()
+        if len(self._tests[index]) == len(self._cases):
+            reruns = Reruns(submission, self._tests.pop(index), self._limits, RERUN_SECONDS)
+            yield from self._continue_reruns(_RerunToken(index, reruns), None)
+
+    def _continue_reruns(self, token: _RerunToken, previous: RunResult | None) -> Iterator[Graded]:
+        """Queue a submission's next rerun. Yield its result before the first one, and after the last."""
+        job = token.reruns.next_job(previous)
+        if job:
+            self._waiting_reruns.append(job._replace(token=token))
+        if previous is None or job is None:
+            result = result_of(self._submissions[token.submission], token.reruns.results(), self._cases)
+            yield Graded(token.submission, result, is_final=job is None)
+
+    def _with_reasons(self, number: int, case: Case) -> Case:
+        """Add the explanations of a test to one of its cases. They are computed once."""
+        if self._explain is not None and number not in self._explained:
+            self._explained.add(number)
+            self._cases[number] = self._explain(self._cases[number])
+        return replace(case, reasons=self._cases[number].reasons)
+
+
+def run_once(submission: Submission, workers: Workers, limits: Limits, case: Case) -> CaseResult:
+    """Run one test once, and mark it. Nothing else may be running on the workers. Raises GraderError."""
+    ((_, run),) = workers.run([_test_job(submission, case, limits)])
+    return _mark_run(submission, case, run)
+
+
+def _test_job(submission: Submission, case: Case, limits: Limits) -> Job:
+    with concerning(submission.name):
+        return submission.job(None, input_of(case), limits._replace(seconds=case.settings.timeout))
+
+
+def _mark_run(
+    submission: Submission, case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None
+) -> CaseResult:
+    """Return the result of a single run, as that of test number 1. Raises GraderError."""
+    if failure := failure_of_run(run):
+        raise GraderError(failure)
+    own_case = case.with_pattern(submission.rules.pattern)
+    marked = mark(own_case, run, explain)
+    is_answered = bool(marked.suggested_pattern) or has_answers(own_case, run.stdout)
+    failed_runs = {}
+    if not marked.correct:
+        failed_runs[marked] = run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")
+    return CaseResult(case, 1, (marked,), run.seconds, is_answered, failed_runs)
 
 
 def has_answers(case: Case, stdout: bytes) -> bool:
@@ -38,136 +186,3 @@ def has_answers(case: Case, stdout: bytes) -> bool:
         line for line in output.raw[:_MAX_LINES] if not asked.isdisjoint(re.findall(rb"[\w-]+", line[:_MAX_LINE_BYTES]))
     )
     return resemble_answers(case, [*lines])
-
-
-class _Token(NamedTuple):
-    """Identifies a run by the indexes of its submission and its case."""
-
-    submission: int
-    case: int
-
-
-_Graded = tuple[int, CaseResult | str]
-"""The index of a submission, with a result or the problem that stopped its grading."""
-
-
-class Grader:
-    """Grades any number of submissions on the same cases."""
-
-    def __init__(
-        self,
-        cases: Sequence[Case],
-        workers: Workers,
-        limits: Limits,
-        explain: Callable[[Case], Case] | None = None,
-    ) -> None:
-        """Run with these *limits* and each case's own timeout. *explain* is called when a case first fails."""
-        self._cases = list(cases)
-        self._workers = workers
-        self._limits = limits
-        self._explain = explain
-        self._explained: set[int] = set()
-
-    def grade(self, submissions: Sequence[Submission], rerun_seconds: float = RERUN_SECONDS) -> Iterator[_Graded]:
-        """Run all tests. Yield each result with the index of its submission, a failed one after the reruns.
-
-        If the grader fails, yield the problem instead, and skip the rest of that submission.
-        """
-        runs: dict[_Token, list[tuple[Mark, bool, RunResult]]] = {}
-        failed: defaultdict[int, list[CaseResult]] = defaultdict(list)
-        tests_left = [len(self._cases)] * len(submissions)
-        skipped: set[int] = set()
-        reruns: deque[Job] = deque()  # The token of each is the function that takes its result.
-
-        def continue_reruns(index: int, jobs: RerunJobs, previous: RunResult | None) -> Iterator[_Graded]:
-            if job := jobs.send(previous):
-                reruns.append(job._replace(token=partial(continue_reruns, index, jobs)))
-            else:
-                yield from ((index, result) for result in failed.pop(index))
-
-        tests = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
-        for job, run in self._run(tests, reruns):
-            if callable(job.token):
-                yield from job.token(run)
-                continue
-            index, number = job.token
-            if index in skipped:
-                continue
-            done = runs.setdefault(job.token, [])
-            try:
-                done.append((*self._mark(number, run, submissions[index].rules.pattern), _shortened(run)))
-            except Exception as error:
-                skipped.add(index)
-                yield index, diagnose(error)
-            if len(done) < self._cases[number].settings.runs:
-                continue
-            result = _combine(self._cases[number], number + 1, runs.pop(job.token))
-            if result.passed:
-                yield index, result
-            else:
-                failed[index].append(result)
-            tests_left[index] -= 1
-            if not tests_left[index]:
-                jobs = rerun_jobs(submissions[index], failed[index], self._limits, rerun_seconds)
-                yield from continue_reruns(index, jobs, None)
-
-    def _run(self, jobs: Iterator[Job], urgent: deque[Job]) -> Iterator[tuple[Job, RunResult]]:
-        """Run the *jobs*. Those that are added to *urgent* meanwhile go first."""
-        while True:
-            yield from self._workers.run(iter(lambda: urgent.popleft() if urgent else next(jobs, None), None))
-            if not urgent:  # Otherwise they came after the workers had found no more jobs.
-                return
-
-    def _jobs(self, submissions: Sequence[Submission]) -> Iterator[Job]:
-        for index, submission in enumerate(submissions):
-            if submission.problem:
-                continue
-            for number, case in enumerate(self._cases):
-                with concerning(submission.name):
-                    limits = self._limits._replace(seconds=case.settings.timeout)
-                    job = submission.job(_Token(index, number), input_of(case), limits)
-                yield from [job] * case.settings.runs
-
-    def _mark(self, number: int, run: RunResult, pattern: str) -> tuple[Mark, bool]:
-        """Mark a run, and say whether it has answers. A *pattern* overrides the case's. Raises GraderError."""
-        if failure := failure_of_run(run):
-            raise GraderError(failure)
-        case = self._cases[number].with_pattern(pattern)
-        marked = mark(case, run, partial(self._with_reasons, number))
-        return marked, bool(marked.suggested_pattern) or has_answers(case, run.stdout)
-
-    def _with_reasons(self, number: int, case: Case) -> Case:
-        """Add the explanations of a test to one of its cases. They are computed once."""
-        if self._explain is not None and number not in self._explained:
-            self._explained.add(number)
-            self._cases[number] = self._explain(self._cases[number])
-        return replace(case, reasons=self._cases[number].reasons)
-
-
-def _shortened(run: RunResult) -> RunResult:
-    return run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")
-
-
-def _combine(case: Case, number: int, runs: Sequence[tuple[Mark, bool, RunResult]]) -> CaseResult:
-    """Make the result of a test from each run's mark, whether it has answers, and the run itself."""
-    marks, answered, _ = zip(*runs, strict=True)
-    failed = {mark: run for mark, _, run in runs if not mark.correct}
-    return CaseResult(case, number, marks, round(sum(run.seconds for *_, run in runs), 3), any(answered), failed)
-
-
-def collect(
-    submissions: Sequence[Submission], results: Iterator[_Graded], cases: Sequence[Case]
-) -> Iterator[tuple[int, SubmissionResult]]:
-    """Group results by submission, and yield each submission's, with its index, as soon as it is complete."""
-    found: dict[int, list[CaseResult]] = {}
-    for index, submission in enumerate(submissions):
-        if submission.problem:
-            yield index, result_of(submission, (), cases)
-    for index, result in results:
-        if isinstance(result, str):
-            yield index, result_of(submissions[index].ungraded(result), (), cases)
-            continue
-        done = found.setdefault(index, [])
-        done.append(result)
-        if len(done) == len(cases):
-            yield index, result_of(submissions[index], sorted(found.pop(index), key=lambda test: test.number), cases)

@@ -1,14 +1,19 @@
-"""Running failed tests again, to locate their faults."""
+"""Running a submission's failed tests again, to locate their faults and to check what their findings quote.
 
-from collections.abc import Generator, Sequence
+Reruns cost more than the tests did, and students fix one failure at a time. So only the first failed test of each kind
+is rerun, and all reruns of a submission share one time limit. judging/prefixes.py chooses the scripts.
+"""
+
+from collections.abc import Generator, Hashable, Sequence
 from dataclasses import replace
-from itertools import zip_longest
 
 from tools.grading.execution.inputs import input_of
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.prefixes import PrefixSearch
+from tools.grading.judging.marking import Mark
+from tools.grading.judging.prefixes import PrefixSearch, ending_of
+from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
-from tools.grading.running.grader_failures import diagnose
+from tools.grading.running.grader_failures import diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
 from tools.grading.running.workspace import Job
@@ -19,44 +24,82 @@ RERUN_SECONDS = 30.0
 _OVERHEAD_SECONDS = 0.05
 """What starting and checking a rerun adds to the program's own time."""
 
-RerunJobs = Generator[Job | None, RunResult | None]
 
+class Reruns:
+    """The reruns of one submission. They may be abandoned at any point, and `results` is right at any time."""
 
-def rerun(submission: Submission, results: list[CaseResult], workers: Workers, limits: Limits, seconds: float) -> None:
-    """Explain the failed ones of these *results* better, in place. Nothing else may be running on the workers."""
-    jobs, run = rerun_jobs(submission, results, limits, seconds), None
-    while job := jobs.send(run):
-        ((_, run),) = workers.run([job])
+    def __init__(self, submission: Submission, tests: Sequence[CaseResult], limits: Limits, seconds: float) -> None:
+        """Choose which of the *tests* to rerun. Hidden ones are left out, since no student sees them."""
+        self._submission = submission
+        self._limits = limits
+        self._seconds_left = seconds
+        self._tests: list[CaseResult] = []
+        self._searches: dict[int, PrefixSearch] = {}  # by the number of the test
+        kinds: set[Hashable] = set()
+        for test in sorted(tests, key=lambda test: test.number):
+            run = None if test.passed or test.is_hidden else test.failed_runs[test.shown]
+            if run and run.ending != "time":
+                kind = _kind_of_failure(test.shown, run)
+                if kind in kinds:
+                    test = test.with_shown(test.shown._replace(rerun_skipped=True))
+                else:
+                    kinds.add(kind)
+                    case = test.case.with_pattern(submission.rules.pattern)
+                    self._searches[test.number] = PrefixSearch(case, run, test.shown)
+            self._tests.append(replace(test, failed_runs={}))
+        self._unfinished = set(self._searches)
+        self._jobs = self._all_jobs()
 
+    def run(self, workers: Workers) -> None:
+        """Do all reruns. Nothing else may be running on the workers."""
+        run = None
+        while job := self.next_job(run):
+            ((_, run),) = workers.run([job])
 
-def rerun_jobs(submission: Submission, results: list[CaseResult], limits: Limits, seconds: float) -> RerunJobs:
-    """Yield each job of `rerun`, and receive its result. Finally, yield None."""
-    for result in _in_rerun_order(results):
-        shown = result.shown
-        search = PrefixSearch(result.case.with_pattern(submission.rules.pattern), result.failed_runs[shown], shown)
-        prefixes = search.reruns()
+    def next_job(self, previous: RunResult | None) -> Job | None:
+        """Take the result of the *previous* job, if there was one. Return the next job, or None at the end."""
         try:
-            prefix = next(prefixes)
-            while seconds > 0:
-                timeout = min(prefix.settings.timeout, seconds)
-                run = yield submission.job(None, input_of(prefix), limits._replace(seconds=timeout))
-                assert run
-                seconds -= run.seconds + _OVERHEAD_SECONDS
-                prefix = prefixes.send(run)
+            return next(self._jobs) if previous is None else self._jobs.send(previous)
         except StopIteration:
-            pass
-        except Exception as error:  # A bug here must not cost the marks.
-            diagnose(error)
-        marks = tuple(search.mark if mark is shown else mark for mark in result.marks)
-        results[results.index(result)] = replace(result, marks=marks)
-    yield None
+            return None
+
+    def results(self) -> list[CaseResult]:
+        """Return the results of all tests in their order, with what the reruns have shown so far."""
+        tests = []
+        for test in self._tests:
+            if search := self._searches.get(test.number):
+                test = test.with_shown(search.mark._replace(rerun_unfinished=test.number in self._unfinished))
+            tests.append(test)
+        return withdraw_if_misaligned(tests)
+
+    def _all_jobs(self) -> Generator[Job, RunResult]:
+        for number, search in self._searches.items():
+            scripts = search.reruns()
+            try:
+                case = next(scripts)
+                while self._seconds_left > 0:
+                    timeout = min(case.settings.timeout, self._seconds_left)
+                    run = yield self._submission.job(None, input_of(case), self._limits._replace(seconds=timeout))
+                    self._seconds_left -= run.seconds + _OVERHEAD_SECONDS
+                    lacked_time = run.ending == "time" and timeout < case.settings.timeout
+                    if lacked_time or failure_of_run(run):  # Such a run says nothing about the program.
+                        return
+                    case = scripts.send(run)
+                return
+            except StopIteration:
+                pass
+            except Exception as error:  # A bug here must not cost the marks.
+                diagnose(error)
+            self._unfinished.remove(number)
 
 
-def _in_rerun_order(results: Sequence[CaseResult]) -> list[CaseResult]:
-    """Put the first test with each kind of failure first. Leave out hidden tests, which no student is shown."""
-    by_kind: dict[object, list[CaseResult]] = {}
-    for result in sorted(results, key=lambda result: result.number):
-        if not result.passed and result.case.settings.visibility != "hidden":
-            kinds = tuple(violation.kind for violation in result.shown.violations)
-            by_kind.setdefault((kinds, result.shown.startup_error), []).append(result)
-    return [result for results in zip_longest(*by_kind.values()) for result in results if result]
+def withdraw_if_misaligned(tests: Sequence[CaseResult]) -> list[CaseResult]:
+    """Withdraw a submission's unconfirmed findings, if one of its visible tests has missing or extra answers."""
+    is_misaligned = any(mark.is_misaligned for test in tests if not test.is_hidden for mark in test.marks)
+    if not is_misaligned:
+        return [*tests]
+    return [replace(test, marks=tuple(map(withdraw_if_unconfirmed, test.marks))) for test in tests]
+
+
+def _kind_of_failure(mark: Mark, run: RunResult) -> Hashable:
+    return tuple(violation.kind for violation in mark.violations), mark.is_closest_match, ending_of(run)

@@ -4,11 +4,12 @@ suite, case, settings, header    read the tests
 script_rules, network, pitfalls  what a script may assume of any implementation
 output, patterns, crashes        parse stdout, and interpret the end of a run
 expected, allowed, matching      with `check = "outputs"`: compute the correct outputs, and align a run with them
-diagnosis                        with `check = "outputs"`: ties, extra lines and the bugs behind wrong answers
+diagnosis                        with `check = "outputs"`: the messages about extra lines
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
 divisions                        where the answers in an output can end, and where a person would see them end
 output_faults                    what a wrong output proves
 prefixes                         locate a fault, by running the program again on the start of the script
+withdrawal                       take back findings that may quote the wrong lines
 format_faults                    the messages about missing, extra and malformed answers
 excerpts                         which lines of a long script bear on a fault
 witness                          the first violation of a guarantee, and the answers that prove it

@@ -72,6 +72,23 @@ class Case:
         script, allowed = self.script[:length], Allowed(self.allowed.steps[: len(questions)])
         return replace(self, script=script, numbers=numbers, commands=commands, questions=questions, allowed=allowed)
 
+    def without(self, line: int) -> Case:
+        """Return the test without the command in this line. It can be run, but not marked."""
+        index = self.numbers.index(line)
+        questions, steps = [], []
+        for question, step in zip(self.questions, self.allowed.steps, strict=True):
+            if question.line != line:
+                questions.append(replace(question, index=question.index - (question.line > line)))
+                steps.append(step)
+        return replace(
+            self,
+            script=self.script[:index] + self.script[index + 1 :],
+            numbers=self.numbers[:index] + self.numbers[index + 1 :],
+            commands={number: command for number, command in self.commands.items() if number != line},
+            questions=tuple(questions),
+            allowed=Allowed(tuple(steps)),
+        )
+
     def with_pattern(self, pattern: str) -> Case:
         """Return a copy that uses another pattern, unless that is empty."""
         return replace(self, settings=replace(self.settings, pattern=pattern)) if pattern else self

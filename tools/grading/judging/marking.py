@@ -4,7 +4,7 @@ import re
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from base.formats.omissions import first_difference
@@ -19,7 +19,7 @@ from tools.grading.judging.crashes import (
     has_crashed,
     notes_of_stderr,
 )
-from tools.grading.judging.diagnosis import describe_extra_lines, find_bug, repeating_neighbours, rivals_of
+from tools.grading.judging.diagnosis import describe_extra_lines
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
 from tools.grading.judging.guarantees import Kind, RunViolation
@@ -42,11 +42,11 @@ from tools.grading.running.program import RunResult
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
 
-TIE = "The output doesn't show"
-"""The start of each sentence that gives equally good explanations."""
-
 RERUN = "It was run again on the start of the script. "
 """The start of each message about a rerun."""
+
+ALL_CORRECT = "All answers are correct. The test earns no points only because of the following."
+"""The first note of a mark with a `sole_fault`."""
 
 MAX_KEPT_ANSWERS = MAX_SHORT_SCRIPT
 """How many answers a mark keeps for the diagram."""
@@ -56,9 +56,6 @@ _MAX_ALTERNATIVES = 3
 _MAX_SENTENCES = 6
 _MAX_UNMATCHED = 5
 _MAX_UNMATCHED_BYTES = 500
-_MAX_TIES = 20
-_MAX_RESCORED = 200
-"""In a script with more questions, an answer that may be correct counts as correct in a tie."""
 _MAX_OUTPUT_BYTES = 20_000
 _MAX_DIVIDED_SIZE = 20_000_000
 """Lines of the script times lines of the output."""
@@ -83,7 +80,7 @@ class Difference(NamedTuple):
     more_why: int = 0
     more_unmatched: int = 0
     rivals: tuple[int, ...] = ()
-    """The script lines whose answers could just as well be the one with a line too few or too many."""
+    """Only in records of 0.11.0 and earlier: other script lines whose answers may be the wrong one instead."""
 
     @property
     def got_text(self) -> str:
@@ -111,7 +108,7 @@ class Mark(NamedTuple):
     sole_fault: str = ""
     """If every answer is correct but the run earns no points: the notes that say why."""
     startup_error: str = ""
-    """If the program crashed before it printed anything: its error message, such as a compiler's."""
+    """Only in records of 0.11.0 and earlier: the notes about stderr, if the program failed before it printed."""
     environment_cause: str = ""
     """The note about a failure that the grading machine may have caused."""
     forked: bool = False
@@ -124,6 +121,23 @@ class Mark(NamedTuple):
     """If some answers are wrong: the first answers, right or wrong, shortened and with their script lines."""
     excerpt: _Answers = ()
     """If the script is long: its lines that bear on the faults that are shown, each with its shortened answer or ""."""
+    has_right_line: bool = False
+    """If a failed run was compared with the correct outputs: whether it printed a line of one of them."""
+    is_misaligned: bool = False
+    """Whether answers are missing or extra, or a rerun has shown that a command printed other lines than it seemed."""
+    is_ambiguous: bool = False
+    """Whether it is uncertain which command printed which lines."""
+    is_confirmed: bool = False
+    """Whether reruns have shown that the commands really printed the answers that violate a guarantee."""
+    rerun_skipped: bool = False
+    """Whether the test was not rerun, because an earlier one has the same kind of failure."""
+    rerun_unfinished: bool = False
+    """Whether the time for reruns ran out before those of this test were done."""
+
+    @property
+    def is_closest_match(self) -> bool:
+        """Whether the quoted answers are those that score best, and need not be what their commands printed."""
+        return self.is_ambiguous or any(difference.rivals for difference in self.differences)
 
     @property
     def share(self) -> float:
@@ -148,18 +162,16 @@ def mark(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = No
         return result._replace(forked=run.forked)
     notes = [*result.notes]
     if result.sole_fault:
-        notes.insert(0, "All answers are correct. The test earns no points only because of the following.")
+        notes.insert(0, ALL_CORRECT)
     others: Iterable[Case] = map(case.with_pattern, candidate_patterns([(case, run.stdout)]))
     if check is check_guarantees:  # It would explain each failure at length.
         others = (other for other in others if is_valid(other, ParsedOutput(other, run.stdout).answers))
     if pattern := next((other.settings.pattern for other in others if check(other, run).correct), ""):
         notes.append("Only the output format is wrong.")
         advice.append(f"This setting would accept it: {as_setting(pattern)}")
-    failed_at_start = not run.stdout and run.ending == "ended" and run.status
     return result._replace(
         notes=(*notes, *advice),
         suggested_pattern=pattern,
-        startup_error=" ".join(notes_of_stderr(run)) if failed_at_start else "",
         environment_cause=environment_cause(hinted),
         forked=run.forked,
         starved=run.starved,
@@ -173,14 +185,15 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     violations = verdict.violations
     if not violations:
         return Mark(True, 1, 1, notes=tuple(verdict.notes))
-    result = failed_mark(case, violations, verdict.answers)._replace(output=_start_of_output(run.stdout))
+    result = _failed_mark(case, violations, verdict.answers)
+    result = result._replace(output=_start_of_output(run.stdout), is_misaligned=verdict.is_misaligned)
     if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
         result = result._replace(notes=(*result.notes, *notes_of_stderr(run)))
     has_answers = case.questions and run.stdout.strip()
     return result._replace(sole_fault=" ".join(result.notes)) if has_answers and verdict.answers_correct else result
 
 
-def failed_mark(case: Case, violations: list[RunViolation], known: Mapping[int, Answer]) -> Mark:
+def _failed_mark(case: Case, violations: list[RunViolation], known: Mapping[int, Answer]) -> Mark:
     """Return the mark of a run with these violations. It quotes only the *known* answers."""
     answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in sorted(known.items())}
     notes = [violation.message for violation in violations]
@@ -208,11 +221,12 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     """Mark a run line by line against the nearest correct output."""
     output = ParsedOutput(case, run.stdout)
     finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
-    scored = _align(case, output, finished)
+    divisions = _divisions(case, output, cut_off=False)
+    scored = _align(case, output, finished, _natural_ends(divisions))
     matched, _, gained, total, _ = scored
     ends_early = _ends_early(case, output, scored)
     crashed, interrupted = has_crashed(run, ends_early), _interrupted_answer(case, run, matched)
-    differences = tuple(_differences(case, output, scored, crashed, interrupted, explain))
+    differences = tuple(_differences(case, output, scored, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
@@ -221,19 +235,25 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
     if differences and (lost := describe_lost_output(run)):
         notes.insert(1, lost)
-    unsure = {line for one in differences if one.rivals or one.unmatched for line in (one.line, *one.rivals)}
-    if interrupted is not None:
-        unsure.add(case.questions[interrupted].line)
-    bug = find_bug(case, matched, {one.line for one in differences}, unsure)
-    if bug:
-        notes.append(bug.message)
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
-    result = Mark(False, max(0, gained), total, differences, tuple(notes), output=_start_of_output(run.stdout))
-    faults = [bug if bug and one.line in bug.lines else _as_violation(case, scored, one) for one in differences[:1]]
-    if not crashed:  # A crash need not be where the output ends.
-        result = result._replace(excerpt=_excerpt(case, faults, answers))
+    if crashed:
+        divisions = _divisions(case, output, cut_off=True)
+    result = Mark(
+        False,
+        max(0, gained),
+        total,
+        differences,
+        tuple(notes),
+        output=_start_of_output(run.stdout),
+        has_right_line=_has_right_line(case, output),
+        is_misaligned=divisions is not None and not divisions.is_well_formed,
+        is_ambiguous=bool(output.noise) or not _is_only_division(matched, divisions),
+    )
+    # A crash need not be where the output ends, so an answer that it may have cut off gets no excerpt.
+    if differences and not (crashed and _may_be_lost(case, differences[0], interrupted)):
+        result = result._replace(excerpt=_excerpt(case, [_as_violation(case, scored, differences[0])], answers))
     if differences:
         return result._replace(answers=_first_answers(answers.items()))
     if case.questions and case.settings.credit == "script" and not matched.extra:
@@ -245,7 +265,7 @@ def is_correct(case: Case, output: ParsedOutput) -> bool:
     """Check a complete output as `compare_output` does, but without the slow search for a wrong output's best mark."""
     if output.noise:
         return False
-    free, guess = case.settings.order == "free", _natural_ends(case, output)
+    free, guess = case.settings.order == "free", _natural_ends(_divisions(case, output, cut_off=False))
     matched = match(case.questions, output.answers, case.allowed, free, guess=guess, only_flawless=True)
     scored = _score_all(case, matched, finished=True)
     return scored.gained == scored.total
@@ -255,7 +275,6 @@ def _differences(
     case: Case,
     output: ParsedOutput,
     scored: _Scored,
-    crashed: bool,
     interrupted: int | None,
     explain: Callable[[Case], Case] | None,
 ) -> Iterator[Difference]:
@@ -265,20 +284,29 @@ def _differences(
     wrong = [(number, row) for number, row in rows if _score(row[1], row[2], free) < max(1, len(row[2]))]
     if explain and wrong:
         case = explain(case)
-    for index, (number, (question, got, correct, (unmatched, more_unmatched))) in enumerate(wrong):
+    for number, (question, got, correct, (unmatched, more_unmatched)) in wrong:
         alternatives = case.allowed.alternatives(nearest, number)
         expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
         why = tuple(_why(case, number, got, correct, scored.finished))
-        rivals = () if index >= _MAX_TIES or unmatched or crashed else _rivals(case, output, scored, number)
         if number == interrupted:
             why = ("The program was killed, and its output ends here, so this answer may be incomplete.",)
-        elif rivals:
-            others = " or ".join(f"line {line}" for line in rivals)
-            amount = "many" if len(got or ()) > len(correct) else "few"
-            why = (f"{TIE} whether this answer has a line too {amount}, or the answer to {others}.",)
         shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
         omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
-        yield Difference(question.line, to_text(question.text), *shown, *omitted, rivals)
+        yield Difference(question.line, to_text(question.text), *shown, *omitted)
+
+
+def _may_be_lost(case: Case, difference: Difference, interrupted: int | None) -> bool:
+    """Check whether a crash may be all that is wrong with an answer."""
+    is_interrupted = interrupted is not None and case.questions[interrupted].line == difference.line
+    return is_interrupted or difference.got == NOTHING
+
+
+def _has_right_line(case: Case, output: ParsedOutput) -> bool:
+    """Check whether any line of an output would be right somewhere. A value without its key counts."""
+    printed = {line for _, line in output.answers}
+    has_bare_value = any(not key for key, _ in output.answers)
+    right_lines = (lines for answer in case.allowed.lines for lines in answer.values())
+    return has_bare_value or any(not printed.isdisjoint(lines) for lines in right_lines)
 
 
 def _as_violation(case: Case, scored: _Scored, difference: Difference) -> RunViolation:
@@ -286,7 +314,7 @@ def _as_violation(case: Case, scored: _Scored, difference: Difference) -> RunVio
     number = [question.line for question in case.questions].index(difference.line)
     got = scored.matched.answers[number] or ()
     keys = [key for key, _ in with_keys({*got} ^ {*scored.nearest[number].values()}, case.keys)[0]]
-    return about_answer(case, difference.line, keys, got)._replace(lines=difference.rivals)
+    return about_answer(case, difference.line, keys, got)
 
 
 class _Scored(NamedTuple):
@@ -299,15 +327,18 @@ class _Scored(NamedTuple):
     finished: bool
 
 
-def _align(case: Case, output: ParsedOutput, finished: bool) -> _Scored:
-    """Divide an output for the best mark. Keep its stores as they were printed if that gives the same mark."""
+def _align(case: Case, output: ParsedOutput, finished: bool, natural_ends: list[int]) -> _Scored:
+    """Divide an output for the best mark. Among equally good divisions, prefer the one that a person would see."""
     free = case.settings.order == "free"
-    matched = match(case.questions, output.answers, case.allowed, free, finished, _natural_ends(case, output))
+    matched = match(case.questions, output.answers, case.allowed, free, finished, natural_ends)
     best = _score_all(case, matched, finished)
     for adjust in (spans_as_printed, spans_with_whole_stores):
         spans = adjust(case.questions, output.answers, best.matched.spans)
         if spans != best.matched.spans:
             best = _with_same_mark(case, output, best, spans) or best
+    natural = [*pairwise([0, *natural_ends])]
+    if len(natural) == len(case.questions) and natural != best.matched.spans:
+        best = _with_same_mark(case, output, best, natural) or best
     return best
 
 
@@ -326,26 +357,25 @@ def _with_same_mark(case: Case, output: ParsedOutput, scored: _Scored, spans: li
     return other if (other.gained, other.total) == (scored.gained, scored.total) else None
 
 
-def _rivals(case: Case, output: ParsedOutput, scored: _Scored, number: int) -> tuple[int, ...]:
-    """Return the script lines whose answers could just as well have the line too few, or too many."""
-    surplus = len(scored.matched.answers[number] or ()) - len(scored.nearest[number])
-    if surplus == 1:
-        return tuple(repeating_neighbours(case, output, scored.matched, number, scored.nearest[number].values()))
-    if surplus >= 0:
-        return ()
-
-    def is_as_good(spans: list[Span]) -> bool:
-        return len(spans) > _MAX_RESCORED or _with_same_mark(case, output, scored, spans) is not None
-
-    return tuple(sorted(islice(rivals_of(case, output, scored.matched, number, is_as_good), _MAX_TIES)))
-
-
-def _natural_ends(case: Case, output: ParsedOutput) -> Iterator[int]:
-    """Yield where a person would see each answer end, as far as the format is correct."""
+def _divisions(case: Case, output: ParsedOutput, cut_off: bool) -> Divisions | None:
+    """Return the divisions that the format allows, or None if finding them would take too long."""
     if len(case.script) * len(output.answers) > _MAX_DIVIDED_SIZE:
-        return
-    for (end,) in Divisions(case, output.answers, cut_off=False).natural_division().values():
-        yield end
+        return None
+    return Divisions(case, output.answers, cut_off)
+
+
+def _is_only_division(matched: Matched, divisions: Divisions | None) -> bool:
+    """Check that the format allows the division that was marked, and no other."""
+    if divisions is None or matched.extra:
+        return False
+    return [*divisions.ends.values()] == [[end] for _, end in matched.spans]
+
+
+def _natural_ends(divisions: Divisions | None) -> list[int]:
+    """Return where a person would see each answer end, as far as the format is correct."""
+    if divisions is None:
+        return []
+    return [end for (end,) in divisions.natural_division().values()]
 
 
 def _ends_early(case: Case, output: ParsedOutput, scored: _Scored) -> bool:

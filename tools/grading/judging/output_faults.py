@@ -35,6 +35,8 @@ class OutputVerdict(NamedTuple):
     """If the output was cut off too early, a script line at or before which the first missing answer is."""
     answers_correct: bool
     """Whether every answer is there and correct, even if there are other lines too."""
+    is_misaligned: bool
+    """Whether answers are missing or extra, however the output is divided."""
 
 
 def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
@@ -50,10 +52,11 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
     elif not reading:
         violation = describe_unknown_value(case, output, divisions.pairs) or _explain(case, output, divisions)
         answers = divisions.agreed_answers(divisions.ends) if violation.line else {}
-    return OutputVerdict(violation, answers, unanswered, bool(reading) and not unanswered)
+    answers_correct = bool(reading) and not unanswered
+    return OutputVerdict(violation, answers, unanswered, answers_correct, not divisions.is_well_formed)
 
 
-def with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line]) -> RunViolation:
+def _with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line]) -> RunViolation:
     """If a witness ends in a get, add what that could have printed after the *earlier* lines of output."""
     key, start = case.commands[witness.line].key, case.start(case.numbers.index(witness.line) + 1)
     values = [command.value for command in start.commands.values() if command.key == key]
@@ -79,7 +82,7 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
     if witness and not repairs:
         if len(divisions.agreed_answers(divisions.ends)) == len(case.questions):
             witness = with_single_cause(case, reads, witness)
-        return with_right_answers(case, witness, output.answers[: divisions.ends[witness.line][0] - 1])
+        return _with_right_answers(case, witness, output.answers[: divisions.ends[witness.line][0] - 1])
     message = "However the output is divided into answers, it violates a guarantee."
     if repairs:
         message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."

@@ -2,11 +2,20 @@
 
 Theory of operation
 -------------------
-Bisection finds a prefix that fails, although it passes without its last command. The two outputs differ by exactly what
-that command printed. Any other answer is measured in the same way, so no division of the output has to be guessed.
+Bisection finds a prefix that fails, although it passes without its last command. The two outputs differ by what that
+command printed, unless the program is late: it may exit before its last command is done, or show the effect of one
+command only when the next arrives. A control run rules that out.
 
-Programs have races, and may crash at random. A rerun therefore counts only if its output begins the original's, and a
-finding only if the runs behind it can be repeated. A hang is not located, because each rerun would take the timeout.
+| claim about a command | control run | what it must show |
+|---|---|---|
+| it printed nothing | the whole script without that command | the original output |
+| it printed these lines, or crashed | the prefix with another last command | not those lines, or not that crash |
+
+The answers that a mark quotes are measured in the same way. A rerun may locate a line, confirm a finding or withdraw
+it. It never makes or rewrites a finding about the guarantees.
+
+Programs have races, and may crash at random. A rerun therefore is used only if its output is a prefix of the
+original's, and a line is named only if its runs can be repeated. A hang is not located: each rerun would time out.
 
 This module starts no process: its generators yield the case to run, and are sent the result. Points never change.
 """
@@ -19,58 +28,77 @@ from operator import attrgetter
 
 from base.formats.omissions import abridged
 from base.system.display import listed, printable
+from base.system.text import from_text
 from tools.grading.judging.case import Case
-from tools.grading.judging.checkpoint import Answer
 from tools.grading.judging.crashes import failure_lines, has_crashed
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import RERUN, Mark, failed_mark, is_correct
+from tools.grading.judging.marking import ALL_CORRECT, NOTHING, RERUN, Difference, Mark, is_correct
 from tools.grading.judging.output import ParsedOutput
-from tools.grading.judging.output_faults import check_output, is_valid, with_right_answers
-from tools.grading.judging.witness import all_reads, find_witness
+from tools.grading.judging.output_faults import check_output, is_valid
+from tools.grading.judging.withdrawal import checks_guarantees, withdraw
 from tools.grading.running.program import RunResult
 
 type Rerunning[Result] = Generator[Case, RunResult, Result]
 
 _REPETITIONS = 3
 _MAX_QUOTED = 3
-_NOT_GUESSED = Kind.CRASH, Kind.FORMAT
 _DUE = {"get": "one line, with its key and a value or an error", "printStore": "one line for each key that has a value"}
 
 
 class PrefixSearch:
-    """Improves the explanation in the `mark` of one failed run. It may be abandoned at any point."""
+    """Checks the `mark` of one failed run, and adds the lines that it locates. It may be abandoned at any point."""
 
     def __init__(self, case: Case, run: RunResult, mark: Mark) -> None:
         self.mark = mark
         self._case = case
         self._original = run
         self._runs = {len(case.script): run}  # by the length of the prefix
-        self._checks_guarantees = any(one.kind is not Kind.UNEXPECTED for one in mark.violations)
+        self._checks_guarantees = checks_guarantees(mark)
+        self._measured: dict[int, bytes | None] = {}  # by script line
+        self._is_repeatable: dict[int, bool] = {}  # by script line, for what it printed
 
     def reruns(self) -> Rerunning[None]:
-        """Yield each prefix to run."""
-        run = self._original
-        if run.ending == "time":
+        """Yield each script to run."""
+        if self._original.ending == "time":
             return
-        has_died = has_crashed(run, answers_missing=True)
-        if run.stdout or not has_died:
-            yield from self._locate_wrong_output()
+        has_died = has_crashed(self._original, answers_missing=True)
+        if self._original.stdout or not has_died:
+            is_as_quoted = yield from self._check_quotes()
+            if not is_as_quoted:
+                yield from self._locate_wrong_format()
         if has_died:
             yield from self._locate_crash()
 
-    def _locate_crash(self) -> Rerunning[None]:
-        ending = _ending(self._original)
-        length = yield from self._bisect(lambda _, run: _ending(run) == ending, guesses=[0])
-        if not (line := self._last_command(length)) or self._runs[length].stdout != self._original.stdout:
-            return
-        if (yield from self._repeat([line], _ending)):
-            self._add(Kind.CRASH, line, "it crashed. Without that line, it didn't.")
+    def _check_quotes(self) -> Rerunning[bool]:
+        """Measure the answers that the first finding quotes. Return whether the commands have printed exactly those."""
+        if self.mark.is_closest_match or not self.mark.differences:
+            return False
+        quotes = self.mark.differences if self._checks_guarantees else self.mark.differences[:1]
+        for quote in quotes:
+            printed = yield from self._measure(quote.line)
+            if printed is None:
+                return False
+            if not _is_as_quoted(printed, quote):
+                yield from self._refute(quote.line)
+                return False
+        # An empty store at the very end of the output confirms nothing, since it may be a lost answer.
+        before_last_quote = self._runs[self._case.numbers.index(quotes[-1].line)]
+        if self._checks_guarantees and before_last_quote.stdout != self._original.stdout:
+            self.mark = self.mark._replace(is_confirmed=True)
+        return True
 
-    def _locate_wrong_output(self) -> Rerunning[None]:
-        """Measure the last answer of a failing prefix, and the earlier ones that it seems to contradict."""
+    def _refute(self, line: int) -> Rerunning[None]:
+        """Note that a line printed something other than its quote, unless further runs show that its output varies."""
+        before = self.mark
+        self.mark = before._replace(is_misaligned=True)  # This holds if the time runs out first.
+        if not (yield from self._always_prints_the_same(line)):
+            self.mark = before
+
+    def _locate_wrong_format(self) -> Rerunning[None]:
+        """Look for a malformed answer at the end of a failing prefix, and among those that it seems to contradict."""
         case = self._case
         guesses = [case.numbers.index(one.line) + offset for one in self.mark.differences[:2] for offset in (1, 0)]
         if ParsedOutput(case, self._original.stdout.partition(b"\n")[0]).noise:
@@ -78,30 +106,27 @@ class PrefixSearch:
         length = yield from self._bisect(self._differs_or_fails, guesses)
         if not (last := self._last_command(length)):
             return
-        verdict = check_output(case.start(length), ParsedOutput(case, self._runs[length].stdout))
-        answers: dict[int, Answer] = {}
-        for line in sorted({last, *(verdict.violation.at_fault if verdict.violation else ())}, reverse=True):
-            if (added := (yield from self._measure(line))) is None:
+        suspects = {last}
+        if violation := check_output(case.start(length), ParsedOutput(case, self._runs[length].stdout)).violation:
+            suspects.update(violation.at_fault)
+        for line in sorted(suspects, reverse=True):
+            printed = yield from self._measure(line)
+            if printed is None:
                 return
-            if (answer := _as_answer(case, line, added)) is None:
-                if (yield from self._repeat([line], attrgetter("stdout"))):
-                    self._add(Kind.FORMAT, line, _describe_added(case, line, added))
+            if fault := _describe_wrong_format(case, line, printed):
+                if (yield from self._always_prints_the_same(line)):
+                    self._report_wrong_format(line, printed, fault)
                 return
-            answers[line] = answer
-        if self._checks_guarantees and not any(b"" in answer for answer in answers.values()):
-            yield from self._check_measured(answers, verdict.answers)
 
-    def _check_measured(self, measured: dict[int, Answer], agreed: dict[int, Answer]) -> Rerunning[None]:
-        """Correct the mark's finding about the guarantees, unless the *measured* answers confirm it."""
-        case = self._case
-        if witness := find_witness(case, all_reads(case, measured)):
-            earlier = ParsedOutput(case, self._runs[case.numbers.index(witness.line)].stdout).answers
-            witness = with_right_answers(case, witness, earlier)
-            is_confirmed = _quoted(failed_mark(case, [witness], measured)) == _quoted(self.mark)
-            if not is_confirmed and (yield from self._repeat(measured, attrgetter("stdout"))):
-                self._replace_finding([witness], agreed | measured)
-        elif self.mark.violations[0].line:
-            self._add(Kind.UNCLEAR, max(measured), "its output became wrong. An earlier command may be the cause.")
+    def _locate_crash(self) -> Rerunning[None]:
+        ending = ending_of(self._original)
+        length = yield from self._bisect(lambda _, run: ending_of(run) == ending, guesses=[0])
+        line = self._last_command(length)
+        if not line or self._runs[length].stdout != self._original.stdout:
+            return
+        control = yield from self._run_instead_of(line)
+        if ending_of(control) != ending and (yield from self._repeat(line, ending_of)):
+            self._add(Kind.CRASH, line, "it crashed. Without that line, it didn't.")
 
     def _last_command(self, length: int) -> int:
         """Return the number of a prefix's last line, or 0 if it is empty or that line is no valid command."""
@@ -137,38 +162,65 @@ class PrefixSearch:
 
     def _measure(self, line: int) -> Rerunning[ParsedOutput | None]:
         """Return what one line of the script printed in the original run, or None if the reruns don't show that."""
+        if line not in self._measured:
+            self._measured[line] = yield from self._run_with_and_without(line)
+        printed = self._measured[line]
+        return None if printed is None else ParsedOutput(self._case, printed)
+
+    def _run_with_and_without(self, line: int) -> Rerunning[bytes | None]:
+        """Return what a line adds to the output of a prefix, if that fits the original and the control run agrees."""
         index = self._case.numbers.index(line)
         before, after = (yield from self._run(index)), (yield from self._run(index + 1))
         for run in (before, after):
             if run.ending != "ended" or run.status < 0:
                 return None
-            if run.status and _ending(run) != _ending((yield from self._run(0))):  # Many fail at the end of any input.
+            if run.status and ending_of(run) != ending_of((yield from self._run(0))):  # Many fail at any input's end.
                 return None
-        is_same = self._original.stdout.startswith(after.stdout) and after.stdout.startswith(before.stdout)
-        return ParsedOutput(self._case, after.stdout[len(before.stdout) :]) if is_same else None
+        if not (self._original.stdout.startswith(after.stdout) and after.stdout.startswith(before.stdout)):
+            return None
+        added = after.stdout.removeprefix(before.stdout)
+        if added:
+            control = yield from self._run_instead_of(line)
+            is_late = control.stdout.startswith(after.stdout)
+        else:
+            control = yield self._case.without(line)
+            is_late = control.stdout != self._original.stdout
+        return None if is_late else added
 
-    def _repeat(self, lines: Iterable[int], outcome: Callable[[RunResult], object]) -> Rerunning[bool]:
-        """Check that the prefixes with and without each of these last lines always have the same outcome."""
-        lengths = {self._case.numbers.index(line) + offset for line in lines for offset in (0, 1)}
-        for length in sorted(lengths) * _REPETITIONS:
+    def _run_instead_of(self, line: int) -> Rerunning[RunResult]:
+        """Run the prefix that ends in a line, with another last command. A late effect of an earlier one shows too."""
+        case, index = self._case, self._case.numbers.index(line)
+        if index == 0:  # There is no earlier command.
+            return (yield from self._run(0))
+        prefix = case.start(index)
+        script, numbers = (*prefix.script, _other_command(case, line)), (*prefix.numbers, case.numbers[-1] + 1)
+        return (yield replace(prefix, script=script, numbers=numbers))
+
+    def _always_prints_the_same(self, line: int) -> Rerunning[bool]:
+        if line not in self._is_repeatable:
+            self._is_repeatable[line] = yield from self._repeat(line, attrgetter("stdout"))
+        return self._is_repeatable[line]
+
+    def _repeat(self, line: int, outcome: Callable[[RunResult], object]) -> Rerunning[bool]:
+        """Check that the prefixes with and without this last line always have the same outcome."""
+        index = self._case.numbers.index(line)
+        for length in (index, index + 1) * _REPETITIONS:
             if outcome((yield self._case.start(length))) != outcome(self._runs[length]):
                 return False
         return True
 
     # -- reporting -------------------------------------------------------------------------------------------
 
-    def _replace_finding(self, found: list[RunViolation], answers: dict[int, Answer]) -> None:
-        """Replace the mark's finding about the guarantees, which assumed that each command printed what it should."""
-        old = self.mark
-        new = failed_mark(self._case, found + [one for one in old.violations if one.kind in _NOT_GUESSED], answers)
-        notes = (*new.notes, *(note for note in old.notes if all(note != one.message for one in old.violations)))
-        shown = {name: getattr(new, name) for name in ("differences", "violations", "answers", "excerpt")}
-        self.mark = old._replace(notes=notes, **shown)
+    def _report_wrong_format(self, line: int, printed: ParsedOutput, fault: str) -> None:
+        """Name the line that *printed* a malformed answer. A finding about the guarantees assumed that none did."""
+        if not _as_answer(self._case, line, printed).is_well_formed:
+            self.mark = self.mark._replace(is_misaligned=True)
+        if self._checks_guarantees:
+            self.mark = withdraw(self.mark)
+        self._add(Kind.FORMAT, line, fault)
 
     def _add(self, kind: Kind, line: int, result: str) -> None:
         """Add a sentence about the last command of a prefix to the mark, and to its violation of this kind."""
-        if self._checks_guarantees and kind is not Kind.CRASH:
-            self._replace_finding([], {})
         mark = self.mark
         sentence = f"{RERUN}With {name_line(self._case, line)} added as the last command, {result}"
         if self._checks_guarantees:
@@ -176,30 +228,54 @@ class PrefixSearch:
             found = old._replace(message=f"{sentence} {old.message}".strip(), lines=(line,))
             others = [one for one in mark.violations if one is not old]
             mark = mark._replace(violations=(*others, found) if kind is Kind.CRASH else (found, *others))
-        excerpt = sorted(({line: ""} | dict(mark.excerpt)).items()) if is_long(self._case) else []
-        self.mark = mark._replace(notes=(sentence, *mark.notes), excerpt=tuple(excerpt))
+        if is_long(self._case):
+            excerpt = {line: ""} | dict(mark.excerpt)
+            mark = mark._replace(excerpt=tuple(sorted(excerpt.items())))
+        notes = [*mark.notes]
+        notes.insert(1 if ALL_CORRECT in notes else 0, sentence)  # That note announces the others.
+        self.mark = mark._replace(notes=tuple(notes))
 
 
-def _as_answer(case: Case, line: int, added: ParsedOutput) -> Answer | None:
-    """Return the answer in what one command printed, or None if that has the wrong format."""
-    questions = tuple(question for question in case.questions if question.line == line)
-    divisions = Divisions(replace(case, questions=questions), added.answers, cut_off=False)
-    if added.noise or not divisions.is_well_formed or not case.values.issuperset(value for _, value in divisions.pairs):
-        return None
-    return divisions.answer(line, 0, len(added.answers))
-
-
-def _quoted(mark: Mark) -> list[tuple[int, str]]:
-    return [(difference.line, difference.got) for difference in mark.differences]
-
-
-def _describe_added(case: Case, line: int, added: ParsedOutput) -> str:
-    quoted = abridged([f"'{printable(text)}'" for text in added.raw], _MAX_QUOTED, "line", mark="{}")
-    printed = f"also printed {listed(quoted)}" if quoted else "printed nothing more"
-    return f"it {printed}. That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
-
-
-def _ending(run: RunResult) -> tuple[str, int, str]:
+def ending_of(run: RunResult) -> tuple[str, int, str]:
     """Return how a run ended. Its error is without numbers, which may be process ids, ports or addresses."""
     has_error = run.status > 0 or run.status == -signal.SIGABRT
     return run.ending, run.status, re.sub(r"0x\w+|\d+", "", " ".join(failure_lines(run.stderr))) if has_error else ""
+
+
+def _other_command(case: Case, line: int) -> bytes:
+    """Choose the last command of a control run. `stabilize` is always valid, but can't be its own control."""
+    if case.commands[line].name != "stabilize":
+        return b"stabilize"
+    later = (command.line for number, command in case.commands.items() if number > line and command.name != "stabilize")
+    servers = (command.ids[0] for command in case.commands.values() if command.name == "joinServer")
+    return next(later, b"joinServer %d" % (max(servers, default=0) + 1))
+
+
+def _is_as_quoted(printed: ParsedOutput, quote: Difference) -> bool:
+    """Compare what a command printed with a quote. The quote also has the keys that a program has left out."""
+    quoted = [] if quote.got == NOTHING else from_text(quote.got).split(b"\n")
+    if len(quoted) != len(printed.answers):
+        return False
+    pairs = zip(quoted, printed.answers, strict=True)
+    return all(text == line or (not key and text.endswith(b":" + line)) for text, (key, line) in pairs)
+
+
+def _as_answer(case: Case, line: int, printed: ParsedOutput) -> Divisions:
+    """Read what one command printed as its answer."""
+    questions = tuple(question for question in case.questions if question.line == line)
+    return Divisions(replace(case, questions=questions), printed.answers, cut_off=False)
+
+
+def _describe_wrong_format(case: Case, line: int, printed: ParsedOutput) -> str:
+    """Say what one command printed, and what is wrong with its format. Return "" if nothing is."""
+    answer = _as_answer(case, line, printed)
+    if printed.noise or not answer.is_well_formed:
+        reason = f"That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
+    elif not case.values.issuperset(value for _, value in answer.pairs):
+        reason = "That answer has a value that is not in the script."
+    else:
+        return ""
+    if not printed.raw:
+        return f"it printed nothing more. {reason}"
+    quoted = abridged([f"'{printable(text)}'" for text in printed.raw], _MAX_QUOTED, "line", mark="{}")
+    return f"it also printed {listed(quoted)}. {reason}"

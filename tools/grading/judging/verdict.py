@@ -24,6 +24,8 @@ class RunVerdict(NamedTuple):
     """Remarks about the end of the run. They are part of the message of a crash or a hang."""
     answers_correct: bool
     """Whether every answer is there and correct, whatever else went wrong."""
+    is_misaligned: bool
+    """Whether answers are missing or extra, apart from those that a crash cut off."""
 
 
 def check_run(case: Case, run: RunResult) -> RunVerdict:
@@ -39,7 +41,8 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
     violations = [verdict.violation] if verdict.violation else []
     if violations and violations[0].kind is Kind.FORMAT:
         violations = [violations[0]._replace(message=" ".join([violations[0].message, *_stderr_notes(case, run)]))]
-    return RunVerdict(violations, verdict.answers, describe_ending(run, answers_missing=False), verdict.answers_correct)
+    notes = describe_ending(run, answers_missing=False)
+    return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
 
 
 def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:
@@ -48,7 +51,8 @@ def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerd
     notes = [*filter(None, [ending, _progress(case, run, verdict), describe_lost_output(run), *notes])]
     kind = Kind.HANG if run.ending == "time" else Kind.CRASH
     failure = RunViolation(kind, 0, " ".join(notes + _stderr_notes(case, run)), unanswered=verdict.unanswered)
-    return RunVerdict([*filter(None, [verdict.violation]), failure], verdict.answers, notes, verdict.answers_correct)
+    violations = [*filter(None, [verdict.violation]), failure]
+    return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
 
 
 def _progress(case: Case, run: RunResult, verdict: OutputVerdict) -> str:

@@ -42,7 +42,8 @@ def _check_guess(submission: Submission) -> str:
 
 def _has_right_answer(test: CaseResult) -> bool:
     """Check for points that a program has earned by printing something. An empty store is right without that."""
-    return test.share > 0 and len(test.shown.differences) < len(test.case.awaited)
+    has_printed_right = any(mark.correct or mark.has_right_line for mark in test.marks)
+    return test.share > 0 and bool(test.case.awaited) and has_printed_right
 
 
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:

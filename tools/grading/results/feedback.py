@@ -19,7 +19,7 @@ from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.judging.network import ScriptNetwork
 from tools.grading.results.explain import reference_timeline
-from tools.grading.results.reporters import hidden_subtotal, one_line, repeated_errors, summary
+from tools.grading.results.reporters import hidden_subtotal, limits_of_reruns, one_line, summary
 from tools.grading.results.scoring import SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.svg import draw
@@ -75,7 +75,8 @@ def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
 
 def failure_page(title: str, case: Case, mark: Mark) -> str:
     """Render a page about one failed run. Blocks while a master runs the script for the diagram."""
-    return _document(title, [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)])
+    heading = f"<h2>{_text(case.name)}</h2>"
+    return _document(title, [heading, *_limits_of_reruns([mark]), *_test(case, mark, reference_timeline)])
 
 
 def _document(title: str, body: Iterable[str]) -> str:
@@ -100,22 +101,26 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"
     shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
-    repeated = repeated_errors(shown)
     if shown:
         yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
         for test in shown:
             name = _text(test.case.name)
-            name = name if test.passed else f'<a href="#test-{repeated.get(test.number, test).number}">{name}</a>'
+            name = name if test.passed else f'<a href="#test-{test.number}">{name}</a>'
             points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
             mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
             yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
         yield "</table>"
     if hidden := [test for test in result.cases if test.case.settings.visibility == "hidden"]:
         yield f"<p>{hidden_subtotal(hidden)}</p>"
+    yield from _limits_of_reruns([test.shown for test in shown])
     for test in shown:
-        if not test.passed and test.number not in repeated:
+        if not test.passed:
             yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
             yield from _test(test.case, test.shown.for_student(), timeline_of)
+
+
+def _limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
+    return (f"<p>{sentence}</p>" for sentence in limits_of_reruns(marks))
 
 
 def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
@@ -125,8 +130,9 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
         return
     name, wrong = _text(case.name), mark.differences
     yield from _notes(mark.notes)
-    yield from _differences(wrong)
-    is_certain = wrong and not any(difference.rivals for difference in wrong)
+    yield from _explain_closest_match(mark)
+    yield from _differences(wrong, mark)
+    is_certain = wrong and not mark.is_closest_match
     if is_certain and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
         yield "<h3>The run</h3>"
         marked = "the wrong ones" if len(wrong) == 1 or not mark.violations else "those that can't all be right"
@@ -143,17 +149,20 @@ def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     """Show the first fault with the script lines that bear on it, and fold everything else away."""
     shown = mark.differences if mark.violations else mark.differences[:1]
     at_fault = {line for violation in mark.violations for line in violation.at_fault}
-    at_fault |= {line for one in shown for line in (one.line, *one.rivals)}
+    at_fault |= {difference.line for difference in shown}
     yield from _notes(mark.notes)
-    yield from _differences(shown)
+    yield from _explain_closest_match(mark)
+    yield from _differences(shown, mark)
     if mark.excerpt:
         yield "<h3>The lines that bear on it</h3>"
-        yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands,"
-        yield "with your answers. A long script has no diagram.</p>"
+        yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands."
+        if any(answer for _, answer in mark.excerpt):
+            yield "It shows the closest matches." if mark.is_closest_match else "It shows your answers."
+        yield "A long script has no diagram.</p>"
         yield f"<pre>{_lines(_excerpt(case, mark, at_fault))}</pre>"
     if others := mark.differences[len(shown) :]:
         yield f"<details><summary>{more(len(others), 'fault')}</summary>"
-        yield from (*_differences(others), "</details>")
+        yield from (*_differences(others, mark), "</details>")
     yield "<details><summary>The whole script and output</summary>"
     yield from (*_script_and_output(case, mark), "</details>")
 
@@ -180,18 +189,24 @@ def _notes(notes: Sequence[str]) -> Iterator[str]:
         yield f"<ul>{''.join(f'<li>{_text(note, _MAX_MESSAGE_LENGTH)}</li>' for note in notes)}</ul>"
 
 
-def _differences(differences: Sequence[Difference]) -> Iterator[str]:
+def _explain_closest_match(mark: Mark) -> Iterator[str]:
+    if mark.differences and mark.is_closest_match:
+        yield "<p>It is not certain which command printed which part of your output. So the output was divided among"
+        yield "the commands in the way that earns the most points, and each one is shown with its closest match.</p>"
+
+
+def _differences(differences: Sequence[Difference], mark: Mark) -> Iterator[str]:
+    answer_label = "closest match" if mark.is_closest_match else "yours"
     for difference in differences[:_MAX_DIFFERENCES]:
-        yield from _difference(difference)
+        yield from _difference(difference, answer_label)
     if len(differences) > _MAX_DIFFERENCES:
         yield f"<p>… and {more(len(differences) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
 
 
-def _difference(difference: Difference) -> Iterator[str]:
-    title = "Possibly line" if difference.rivals else "Line"
-    yield f"<h3>{title} {difference.line}: <code>{_text(difference.text)}</code></h3>"
+def _difference(difference: Difference, answer_label: str) -> Iterator[str]:
+    yield f"<h3>Line {difference.line}: <code>{_text(difference.text)}</code></h3>"
     yield '<table class="wrong">'
-    yield f'<tr><th>yours</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
+    yield f'<tr><th>{answer_label}</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
     if difference.unmatched:
         unmatched = _lines("\n".join(difference.unmatched), sys.maxsize)
         yield f"<tr><th>unmatched</th><td><code>{unmatched}</code>{_rest(difference.more_unmatched, 'line')}</td></tr>"
@@ -200,7 +215,7 @@ def _difference(difference: Difference) -> Iterator[str]:
     if difference.more_expected:
         yield f"<tr><th>or</th><td>{more(difference.more_expected, 'correct answer')}</td></tr>"
     if contrast := _hidden_difference(difference):
-        yield f"<tr><th>difference</th><td>yours has <code>{_text(contrast[0])}</code>"
+        yield f"<tr><th>difference</th><td>it has <code>{_text(contrast[0])}</code>"
         yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
     if difference.why:
         why = _text(" ".join(difference.why), _MAX_MESSAGE_LENGTH)

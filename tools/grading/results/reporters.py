@@ -16,7 +16,7 @@ from typing import Any
 
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import NOTHING, Difference
+from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
 one_line = partial(printable, limit=500, ellipsis="…")
@@ -78,24 +78,18 @@ def text(result: SubmissionResult) -> Iterator[str]:
     yield f"{one_line(result.title)}: {result.outcome}"
     yield from (f"  {one_line(message)}" for message in (*result.notes, result.problem) if message)
     width = max((len(one_line(item.case.name)) for item in result.cases), default=0)
-    repeated = repeated_errors(result.cases)
     for item in result.cases:
-        head = f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}"
-        if first := repeated.get(item.number):
-            yield f"{head}  the same error as in {one_line(first.case.name)}"
-            continue
-        yield f"{head}  {summary(item)}"
+        yield f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}  {summary(item)}"
         yield from (f"          {line}".rstrip() for line in failure_details(item))
+    yield from (f"  {sentence}" for sentence in limits_of_reruns([item.shown for item in result.cases]))
 
 
-def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
-    """Map the number of each test that repeats a start-up error, such as a compiler's, to the first test with it."""
-    firsts: dict[str, CaseResult] = {}
-    repeated = {}
-    for result in results:
-        if (error := result.shown.startup_error) and firsts.setdefault(error, result) is not result:
-            repeated[result.number] = firsts[error]
-    return repeated
+def limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
+    """Yield a sentence for each reason why the feedback on some of these runs may lack a line."""
+    if any(mark.rerun_skipped for mark in marks):
+        yield "Start with the first failed test. Only the first of each kind of failure was rerun to locate its fault."
+    if any(mark.rerun_unfinished for mark in marks):
+        yield "The time for reruns ran out, so the feedback may not name the failing command."
 
 
 def hidden_subtotal(hidden: Sequence[CaseResult]) -> str:
@@ -136,17 +130,17 @@ def failure_details(result: CaseResult) -> Iterator[str]:
     wrong = [item for item in mark.differences if item.got != NOTHING]
     unanswered = [item for item in mark.differences if item.got == NOTHING]
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
-        yield from _describe(difference)
+        yield from _describe(difference, "closest" if mark.is_closest_match else "got")
     for more, what in ((len(wrong) - _MAX_DIFFERENCES, "a wrong answer"), (len(unanswered) - 1, "no matching answer")):
         if more > 0:
             yield f"{more} more line{'s have' if more > 1 else ' has'} {what}"
 
 
-def _describe(difference: Difference) -> Iterator[str]:
+def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
     yield one_line(f"line {difference.line}: {difference.text}")
     for index, text in enumerate(difference.expected):
         yield from _labelled("or" if index else "expected", text)
-    yield from _labelled("got", difference.got_text)
+    yield from _labelled(answer_label, difference.got_text)
     yield from _labelled("unmatched", "\n".join(difference.unmatched))
     yield from _labelled("why", "\n".join(difference.why))
 
@@ -205,6 +199,7 @@ def _test(result: CaseResult) -> dict[str, Any]:
                 "command": item.text,
                 "expected": list(item.expected),
                 "came": item.got,
+                "closest_match": shown.is_closest_match,
                 "unmatched": list(item.unmatched),
                 "why": list(item.why),
             }

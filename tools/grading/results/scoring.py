@@ -1,7 +1,7 @@
 """The results of tests and submissions, and how their marks add up to scores."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
@@ -21,9 +21,9 @@ class CaseResult:
     seconds: float
     """The total time of all runs."""
     has_answers: bool = True
-    """Whether any run answered a get, rightly or wrongly. Only a `Grader` finds that out."""
+    """Whether any run answered a get, rightly or wrongly. A record doesn't store this."""
     failed_runs: Mapping[Mark, RunResult] = field(default_factory=dict)
-    """What the reruns need. Only a `Grader` keeps them."""
+    """The run behind each failed mark, until the reruns begin."""
 
     @property
     def correct_runs(self) -> int:
@@ -52,6 +52,29 @@ class CaseResult:
     def shown(self) -> Mark:
         """The run that reports describe: the worst one."""
         return min(self.marks, key=lambda mark: (mark.correct, mark.share))
+
+    @property
+    def is_hidden(self) -> bool:
+        """Whether students never see this test."""
+        return self.case.settings.visibility == "hidden"
+
+    def with_shown(self, new: Mark) -> CaseResult:
+        """Return a copy in which the run that reports describe has another explanation."""
+        marks = [*self.marks]
+        marks[marks.index(self.shown)] = new
+        return replace(self, marks=tuple(marks))
+
+
+def combine_runs(case: Case, number: int, runs: Sequence[CaseResult]) -> CaseResult:
+    """Make the result of a test from those of its single runs."""
+    return CaseResult(
+        case,
+        number,
+        marks=tuple(mark for run in runs for mark in run.marks),
+        seconds=round(sum(run.seconds for run in runs), 3),
+        has_answers=any(run.has_answers for run in runs),
+        failed_runs={mark: failed for run in runs for mark, failed in run.failed_runs.items()},
+    )
 
 
 @dataclass(frozen=True)
