@@ -29,7 +29,7 @@ import signal
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, count, islice
 from pathlib import Path
 
 from base.system.display import printable
@@ -48,7 +48,7 @@ from tools.cli.shared import (
     run_main,
     show_progress,
 )
-from tools.grading.execution.grader import Grader, collect
+from tools.grading.execution.grader import Grader
 from tools.grading.intake.archives import SUFFIXES as ARCHIVES
 from tools.grading.intake.downloads import SubmissionSource, find_sources
 from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
@@ -81,7 +81,7 @@ from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
 from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import FORMATS, text
-from tools.grading.results.scoring import CaseResult, total_points
+from tools.grading.results.scoring import SubmissionResult, total_points
 from tools.grading.running import folders
 from tools.grading.running.grader_failures import concerning, exit_message
 from tools.grading.running.launch import user_problem
@@ -284,26 +284,35 @@ def _grade(
     workers: Workers,
     results: dict[int, RecordedResult],
 ) -> None:
-    """Run all tests. Add each submission's result to *results*, and print it, as soon as it is complete."""
+    """Run all tests. Add each result to *results* once its marks are final, and print it after its reruns."""
     total = len(sheet.cases) * sum(not submission.problem for submission in submissions)
-    grader = Grader(sheet.cases, workers, _limits(options), explain)
+    grader = Grader(submissions, sheet.cases, workers, _limits(options), explain)
+    done = count(1)
 
-    def with_progress() -> Iterator[tuple[int, CaseResult | str]]:
-        for number, result in enumerate(grader.grade(submissions), 1):
-            show_progress(f"graded {number} of {total} tests")
-            yield result
-
-    def recorded() -> Iterator[tuple[int, RecordedResult]]:
-        for index, graded in collect(submissions, with_progress(), sheet.cases):
+    def explained() -> Iterator[tuple[int, RecordedResult]]:
+        for index, graded, is_final in grader.grade(lambda: show_progress(f"graded {next(done)} of {total} tests")):
             results[index] = result_to_record(submissions[index], graded)
-            yield index, results[index]
+            if is_final:
+                yield index, results[index]
 
-    for result in sheet.fill(recorded()):
-        if _prints_text(options):
-            show_progress("")
-            with concerning(result.title):
-                print("\n".join(text(result)), flush=True)
+    printed = 0
+    try:
+        for result in sheet.fill(explained()):
+            printed += 1
+            _print_result(options, result)
+    except signals.Stop:
+        with suppress(OSError):  # The terminal may be gone.
+            for result in islice(sheet.fill(results.items()), printed, None):  # These were waiting for their reruns.
+                _print_result(options, result)
+        raise
     show_progress("")
+
+
+def _print_result(options: argparse.Namespace, result: SubmissionResult) -> None:
+    if _prints_text(options):
+        show_progress("")
+        with concerning(result.title):
+            print("\n".join(text(result)), flush=True)
 
 
 def _print_closing_notes(

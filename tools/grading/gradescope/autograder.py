@@ -19,18 +19,17 @@ from typing import Any, NoReturn
 
 from base.system.display import listed, printable
 from base.system.output_file import write_file
-from tools.grading.execution.grader import Grader
-from tools.grading.execution.reruns import RERUN_SECONDS, rerun
+from tools.grading.execution.grader import run_once
+from tools.grading.execution.reruns import RERUN_SECONDS, Reruns, withdraw_if_misaligned
 from tools.grading.gradescope.schedule import CaseProgress, run_tests
 from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.results.attention import concerns
-from tools.grading.results.reporters import failure_details, summary
-from tools.grading.results.scoring import CaseResult
+from tools.grading.results.reporters import failure_details, limits_of_reruns, summary
 from tools.grading.results.typed_json import from_json
-from tools.grading.running.grader_failures import GraderError, diagnose
+from tools.grading.running.grader_failures import diagnose
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
@@ -86,13 +85,16 @@ def main(source: Path, root: Path, started: float) -> int:
                 (submission,) = prepare([submission], workers, limits, python)
                 _save(results, submission, cases, finished)
                 if not submission.problem:
-                    run = partial(_run, submission, workers, limits)
+                    run = partial(run_once, submission, workers, limits)
                     for progress in run_tests(cases, run, lambda: deadline - time.monotonic()):
                         finished[progress.result.number] = progress
                         _save(results, submission, cases, finished)
                     tests = [progress.result for progress in finished.values()]
-                    rerun(submission, tests, workers, limits, min(RERUN_SECONDS, (deadline - time.monotonic()) / 2))
-                    finished = {test.number: CaseProgress(test, is_final=True) for test in tests}
+                    reruns = Reruns(submission, tests, limits, min(RERUN_SECONDS, (deadline - time.monotonic()) / 2))
+                    try:
+                        reruns.run(workers)
+                    finally:
+                        finished = {test.number: CaseProgress(test, is_final=True) for test in reruns.results()}
             during_cleanup.enter_context(_time_limit(max(deadline - time.monotonic(), _CLEANUP_SECONDS)))
     except Exception as error:
         submission = submission.ungraded(diagnose(error))
@@ -106,14 +108,6 @@ def main(source: Path, root: Path, started: float) -> int:
     for line in [*workers.notes, *attention]:
         print(printable(line, 10_000))  # Only instructors see stdout.
     return 0
-
-
-def _run(submission: Submission, workers: Workers, limits: Limits, case: Case) -> CaseResult:
-    """Run one test. Raises GraderError."""
-    ((_, result),) = Grader([case], workers, limits).grade([submission], rerun_seconds=0)
-    if isinstance(result, str):
-        raise GraderError(result)
-    return result
 
 
 @contextmanager
@@ -156,7 +150,9 @@ def _save(
     is_final: bool = False,
 ) -> None:
     """Replace results.json atomically. Gradescope adds up the scores of the tests."""
-    output = [*submission.notes, submission.problem]
+    tests = withdraw_if_misaligned([progress.result for progress in finished.values()])
+    finished = {test.number: finished[test.number]._replace(result=test) for test in tests}
+    output = [*submission.notes, submission.problem, *limits_of_reruns([test.shown for test in tests])]
     if submission.fault is Fault.SETUP:
         output.append("This is a problem with the autograder, not with your program. Please tell your instructor.")
     if is_final and not submission.problem and (skipped := _unfinished(cases, finished)):

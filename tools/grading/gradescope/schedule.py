@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from tools.grading.execution.inputs import input_of
 from tools.grading.judging.case import Case
-from tools.grading.results.scoring import CaseResult
+from tools.grading.results.scoring import CaseResult, combine_runs
 
 _RESERVED_SHARE = 0.5
 """The part of the time that the first pass divides among all runs in advance."""
@@ -55,10 +55,7 @@ def run_tests(
     to_repeat: list[tuple[int, int]] = []  # the indexes of a test and of its run
 
     def progress(test: int) -> CaseProgress:
-        marks = tuple(mark for result in results[test] for mark in result.marks)
-        seconds = round(sum(result.seconds for result in results[test]), 3)
-        failed = {mark: run for result in results[test] for mark, run in result.failed_runs.items()}
-        total = CaseResult(cases[test], test + 1, marks, seconds, failed_runs=failed)
+        total = combine_runs(cases[test], test + 1, results[test])
         return CaseProgress(total, is_final=test not in dict(to_repeat))
 
     for test, case in enumerate(cases):
