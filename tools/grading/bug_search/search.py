@@ -204,7 +204,7 @@ class BugSearch:
 
     def _shrink(self, original: Finding, is_first: bool = False) -> None:
         """Shrink a failing script, measure how reliably the result fails, and report it, even after a signal."""
-        kind, case, violation = original.kind, original.trial.case, original.violation
+        case, violation = original.trial.case, original.violation
         best, out_of_time, started = original, False, time.monotonic()
         report = partial(self._report.add_shrunk, is_first=is_first)
 
@@ -215,7 +215,7 @@ class BugSearch:
                 raise _OutOfTimeError
             show_progress(elapsed / self._shrink_seconds, f"shrinking, {len(best.trial.case.script)} lines")
             candidate = _case_of(case.name, script, case.settings)
-            if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
+            if candidate is None or not (finding := self._fails_repeatedly(candidate, best.kind)):
                 return False
             if violation.unanswered and not finding.violation.unanswered:
                 return False  # only a missing answer shows that the program fails before the end of its input
@@ -223,7 +223,7 @@ class BugSearch:
             return True
 
         try:
-            if kind is not Kind.UNEXPECTED or case.expected_output is None:  # An expected output fits only its script.
+            if best.kind is not Kind.UNEXPECTED or case.expected_output is None:  # That file fits only its own script.
                 script, last = tuple(case.commands.values()), max([violation.unanswered, *violation.at_fault])
                 prefix = tuple(command for line, command in case.commands.items() if line <= last)
                 try:
@@ -232,11 +232,11 @@ class BugSearch:
                     out_of_time = True
             trials = self._repeat(best.trial.case)
         except BaseException:
-            if best is not original and kind is not Kind.HANG:  # A brief run proves no hang.
+            if best is not original and best.kind is not Kind.HANG:  # A brief run proves no hang.
                 report(self._with_header(best))
             raise
         unconfirmed = original._replace(repetitions=len(trials) if best is original else 0)
-        best = _tally(trials, kind) if any(kind in trial.kinds for trial in trials) else unconfirmed
+        best = _tally(trials, best.kind) if any(best.kind in trial.kinds for trial in trials) else unconfirmed
         self._rerun_seconds = RERUN_SECONDS
         self._explain(self._with_header(best._replace(out_of_time=out_of_time)), report)
 
@@ -244,6 +244,8 @@ class BugSearch:
         trials: list[Trial] = []
         for runs in (1, _FAILURES_IN_A_ROW - 1):  # most candidates pass, so start with a single run
             trials += self._runner.run_briefly([case] * runs)
+            if kind is Kind.UNCLEAR:  # A shorter script may show which of the possible faults it is.
+                kind = next((found for found in trials[0].kinds if found not in (Kind.CRASH, Kind.HANG)), kind)
             if not all(kind in trial.kinds for trial in trials):
                 return None
         return _tally(trials, kind)

@@ -142,12 +142,15 @@ def test_signal_keeps_what_shrinking_has_gained(
 
 
 @pytest.mark.long
-def test_answer_that_a_rerun_has_measured_is_shown(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
-    """The output alone doesn't show which of the two stores is empty."""
+def test_shrinking_turns_an_unclear_failure_into_a_violation(
+    report: SearchReport, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The output doesn't show which of the two stores is empty, but that of a script with one store does."""
     script = "joinServer 0; joinServer 1; joinClient 5 0; put 5 x v1; stabilize; printStore 0; printStore 1"
-    with searching(report, "sed -n 's/^printStore 0/x:v1/p'", shrink_seconds=0) as search:
-        search.replay([case("test", script)])
-    assert "\n>  7  printStore 1     (nothing)\n" in capsys.readouterr().out
+    with searching(report, """awk '/^put/ {v = $3 ":" $4} /^printStore 0/ && v {print v}'""") as search:
+        search.run_suite([case("test", script)])
+    first, _, shrunk = capsys.readouterr().out.partition("\nEventual Consistency violated")
+    assert first.startswith("Several possible faults") and "after shrinking" in shrunk
 
 
 @pytest.mark.long
