@@ -47,9 +47,12 @@ def reference_timeline(case: Case) -> RunTimeline | None:
                 timeout=_TIMEOUT_SECONDS,
                 check=False,
             )
-            return build_timeline(read_run(trace))
+            timeline = build_timeline(read_run(trace))
     except TraceError, OSError, subprocess.TimeoutExpired:
         return None
+    # A valid command can fail if the machine runs out of something. The run is then not the one that the test means.
+    has_failed = any(line.error and line.line in case.commands for line in timeline.lines)
+    return None if has_failed else timeline
 
 
 def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:
@@ -79,7 +82,8 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
 def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iterator[str]:
     """Explain why a get returned this value or error. Yield nothing if it returned another."""
     operation = timeline.events[event].operation
-    assert operation is not None
+    if operation is None:
+        return
     done = timeline.operations[operation]
     if value == (done.data if done.outcome == "value" else done.outcome.encode()):
         # That the session allows any value doesn't explain this one.

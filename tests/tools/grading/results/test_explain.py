@@ -9,7 +9,7 @@ from support.cases import case as make_case
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
-from tools.grading.results.explain import explain
+from tools.grading.results.explain import explain, reference_timeline
 from tools.grading.running.program import RunResult
 
 SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
@@ -120,3 +120,16 @@ def test_keys_that_look_alike(tmp_path: Path) -> None:
     script = f"{SERVERS}put 5 {first} v\nput 5 {second} v\nprintStore 0\n"
     ((reason,),) = why(tmp_path, script, f"{first}:v\n")
     assert "in line 6" in reason
+
+
+@pytest.mark.long
+def test_run_that_fails_in_a_valid_line_explains_nothing() -> None:
+    """Daadkvs gets a script in which the client doesn't start, as on a machine without free descriptors."""
+    case = make_case(b"joinServer 0\njoinClient 5 0\nget 5 a")
+    failing = replace(case, script=(b"joinServer 0", b"joinClient 5 1", b"get 5 a"))
+    assert reference_timeline(failing) is None and not explain(failing).reasons
+
+
+@pytest.mark.long
+def test_intended_error_keeps_the_explanations() -> None:
+    assert explain(make_case(b"joinServer 0\nkillServer 3\njoinClient 5 0\nput 5 a b\nget 5 a", errors=True)).reasons[5]
