@@ -1,16 +1,21 @@
 """Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
+import re
 from collections.abc import Iterator, Sequence
 
 from base.system.display import listed
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import RERUN, Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
 _MAX_NAMES = 3
 
 NO_ANSWER = "it answered no get"
+
+_BEFORE_STDERR = re.compile(r"(?=First error on stderr: |End of stderr: )")
+_BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z])")
+_SCRIPT_LINE = re.compile(r"(?<![Oo]utput )\blines? \d")
 
 
 def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
@@ -33,7 +38,20 @@ def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
 
 
 def _with_error(text: str, marks: Sequence[Mark]) -> str:
-    return ". ".join([text, *[" ".join(mark.notes) for mark in marks if mark.notes][:1]])
+    """Append the notes of the first mark that has any. The text is shown without a script, so it cites none."""
+    for mark in marks:
+        notes = [note for note in mark.notes if not note.startswith(RERUN)]
+        if sentences := [sentence for note in notes for sentence in _without_script_lines(note)]:
+            return f"{text}. {' '.join(sentences)}"
+    return text
+
+
+def _without_script_lines(note: str) -> list[str]:
+    """Return the sentences of a note that cite no line of the script. A quote of stderr cites the program's lines."""
+    own_words, *quotes = _BEFORE_STDERR.split(note)
+    sentences = _BETWEEN_SENTENCES.split(own_words)
+    kept = [sentence for sentence in sentences if sentence and not _SCRIPT_LINE.search(sentence)]
+    return [text.strip() for text in (*kept, *quotes)]
 
 
 def _check_guess(submission: Submission) -> str:

@@ -9,7 +9,7 @@ from support.grades import CORRECT, SCRIPT, grade, hand_in
 
 from tools.grading.execution.grader import has_answers
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark, mark
+from tools.grading.judging.marking import RERUN, Mark, mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.attention import concerns, doubt
 from tools.grading.results.scoring import CaseResult
@@ -186,13 +186,39 @@ def with_marks(*marks: Mark, has_answers: bool = True) -> CaseResult:
     return CaseResult(cases.case(), 1, marks, 0, has_answers)
 
 
-RIGHT, HALF, NONE = Mark(True, 2, 2), Mark(False, 1, 2), Mark(False, 0, 2)
+RIGHT, HALF, NONE = Mark(True, 2, 2), Mark(False, 1, 2, has_right_line=True), Mark(False, 0, 2)
 
 
 @pytest.mark.parametrize(("marked", "is_doubtful"), [(RIGHT, False), (HALF, False), (NONE, True)])
 def test_guessed_program_needs_a_right_answer(marked: Mark, is_doubtful: bool) -> None:
     assert bool(doubt(Submission("ann", guess="a.py was used."), [with_marks(marked)])) == is_doubtful
     assert len([*concerns(Submission("ann", guess="a.py was used."), [with_marks(marked)])]) == is_doubtful
+
+
+def test_mark_of_a_guessed_program_does_not_depend_on_the_number_of_wrong_answers() -> None:
+    """Every answer is wrong, but has a right line."""
+    case = cases.case(b"joinServer 0\njoinClient 5 0\nput 5 a b\nput 5 c d\nprintStore 0")
+    result = CaseResult(case, 1, (mark(case, RunResult(b"a:b\n", b"", "ended")),), 0)
+    assert not doubt(Submission("ann", guess="a.py was used."), [result])
+
+
+@pytest.mark.parametrize(
+    ("stderr", "status", "reason"),
+    [
+        (b"", 0, ""),
+        (
+            b"master: line 3: kvs: not found\n",
+            127,
+            "printed every answer. End of stderr: master: line 3: kvs: not found",
+        ),
+    ],
+)
+def test_reason_for_no_mark_cites_no_line_of_the_script(stderr: bytes, status: int, reason: str) -> None:
+    result, _ = assess(RunResult(b"", stderr, "ended", status), check="guarantees")
+    assert "(get 5 " in str(result.shown.notes)
+    result = result.with_shown(result.shown._replace(notes=(f"{RERUN}It crashed.", *result.shown.notes)))
+    found = doubt(Submission("ann"), [result])
+    assert found.endswith(reason) and "(get 5 " not in found and RERUN not in found
 
 
 def test_full_mark_confirms_a_guess() -> None:
