@@ -223,9 +223,13 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     finished = not has_crashed(run, answers_missing=False) and (bool(run.stdout.strip()) or not case.awaited)
     divisions = _divisions(case, output, cut_off=False)
     scored = _align(case, output, finished, _natural_ends(divisions))
-    matched, _, gained, total, _ = scored
     ends_early = _ends_early(case, output, scored)
-    crashed, interrupted = has_crashed(run, ends_early), _interrupted_answer(case, run, matched)
+    crashed = has_crashed(run, ends_early)
+    if crashed:
+        divisions = _divisions(case, output, cut_off=True)
+    scored = _prefer_natural_division(case, output, scored, divisions)
+    matched, _, gained, total, _ = scored
+    interrupted = _interrupted_answer(case, run, matched)
     differences = tuple(_differences(case, output, scored, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
@@ -238,8 +242,6 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
     notes += describe_extra_lines(case, output, matched, noise)
     notes += notes_of_stderr(run)
-    if crashed:
-        divisions = _divisions(case, output, cut_off=True)
     result = Mark(
         False,
         max(0, gained),
@@ -328,7 +330,7 @@ class _Scored(NamedTuple):
 
 
 def _align(case: Case, output: ParsedOutput, finished: bool, natural_ends: list[int]) -> _Scored:
-    """Divide an output for the best mark. Among equally good divisions, prefer the one that a person would see."""
+    """Divide an output for the best mark. Keep its stores as they were printed if that gives the same mark."""
     free = case.settings.order == "free"
     matched = match(case.questions, output.answers, case.allowed, free, finished, natural_ends)
     best = _score_all(case, matched, finished)
@@ -336,10 +338,15 @@ def _align(case: Case, output: ParsedOutput, finished: bool, natural_ends: list[
         spans = adjust(case.questions, output.answers, best.matched.spans)
         if spans != best.matched.spans:
             best = _with_same_mark(case, output, best, spans) or best
-    natural = [*pairwise([0, *natural_ends])]
-    if len(natural) == len(case.questions) and natural != best.matched.spans:
-        best = _with_same_mark(case, output, best, natural) or best
     return best
+
+
+def _prefer_natural_division(case: Case, output: ParsedOutput, scored: _Scored, divisions: Divisions | None) -> _Scored:
+    """Switch to the division that a person would see, if that earns the same mark."""
+    spans = [*pairwise([0, *_natural_ends(divisions)])]
+    if len(spans) < len(case.questions) or spans == scored.matched.spans:
+        return scored
+    return _with_same_mark(case, output, scored, spans) or scored
 
 
 def _score_all(case: Case, matched: Matched, finished: bool) -> _Scored:

@@ -86,10 +86,12 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
     message = "However the output is divided into answers, it violates a guarantee."
     if repairs:
         message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."
+    evidence: tuple[int, ...] = ()
     if example := find_witness(case, divisions.agreed_reads(divisions.natural_division())):
         message += f" One possible division violates {example.kind.value}: {example.message}"
         lines += example.lines
-    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})))
+        evidence = example.evidence
+    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})), evidence=evidence)
 
 
 def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator[tuple[str, int]]:

@@ -38,7 +38,7 @@ from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import ALL_CORRECT, NOTHING, RERUN, Difference, Mark, is_correct
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.output_faults import check_output, is_valid
-from tools.grading.judging.withdrawal import checks_guarantees, withdraw
+from tools.grading.judging.withdrawal import checks_guarantees, withdraw, withdraw_if_unconfirmed
 from tools.grading.running.program import RunResult
 
 type Rerunning[Result] = Generator[Case, RunResult, Result]
@@ -91,9 +91,9 @@ class PrefixSearch:
         return True
 
     def _refute(self, line: int) -> Rerunning[None]:
-        """Note that a line printed something other than its quote, unless further runs show that its output varies."""
+        """Withdraw a finding that misquotes this line, unless further runs show that the program's output varies."""
         before = self.mark
-        self.mark = before._replace(is_misaligned=True)  # This holds if the time runs out first.
+        self.mark = withdraw_if_unconfirmed(before._replace(is_misaligned=True))  # in case the time runs out
         if not (yield from self._always_prints_the_same(line)):
             self.mark = before
 

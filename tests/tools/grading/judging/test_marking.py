@@ -1,4 +1,4 @@
-"""Feedback that names the bug: unmatched lines, leaks and divergence."""
+"""Feedback that names the bug: unmatched lines, closest matches and excerpts."""
 
 import cProfile
 import re
@@ -6,10 +6,8 @@ from random import Random
 
 import pytest
 from support.cases import CORRECT, case, marked
-from support.faulty_programs import FaultyProgram, explained
 
 from tools.grading.judging.marking import mark
-from tools.grading.judging.settings import CONFLICTS
 from tools.grading.results.reporters import failure_details, to_dict
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 from tools.grading.running.program import RunResult
@@ -27,19 +25,35 @@ def test_unmatched_lines_are_shown(pattern: str) -> None:
     assert (difference["came"], difference["unmatched"]) == ("(nothing)", ["not found"])
 
 
-@pytest.mark.parametrize("questions", [b"printStore 1", b"get 6 x\nget 6 y"])
-def test_leak_names_the_break(questions: bytes) -> None:
-    (note,) = marked(b"x:a\ny:b\n", script=CUT + b"put 5 y b\n" + questions).notes
-    assert note.endswith("crossed the link that was broken in line 5.")
+@pytest.mark.parametrize(
+    ("questions", "output", "status", "is_closest_match"),
+    [
+        (b"get 5 x\nprintStore 1\nget 5 z", b"x:a\nx:a\nz:ERR_KEY\n", 0, False),
+        (b"get 5 x\nget 5 z\nget 5 x", b"x:b\n", -11, False),
+        (b"get 5 x\nget 5 x", b"x:a\n", 0, True),
+        (b"printStore 0\nprintStore 0", b"x:a\n", 0, True),
+        (b"get 5 x", b"x:b\nx:b\n", 0, True),
+        (b"printStore 0", b"x = a\n", 0, True),
+    ],
+    ids=["one division", "crash", "missing answer", "two stores", "extra answer", "other format"],
+)
+def test_answer_is_quoted_only_if_there_is_one_division(
+    questions: bytes, output: bytes, status: int, is_closest_match: bool
+) -> None:
+    test = case(CUT + questions)
+    result = CaseResult(test, 1, (mark(test, RunResult(output, b"", "ended", status)),), 0)
+    labels = {line.split()[0] for line in failure_details(result)} & {"got", "closest"}
+    assert labels == {"closest" if is_closest_match else "got"}
 
 
-@pytest.mark.parametrize("conflicts", CONFLICTS)
-def test_divergence_names_both_lines(conflicts: str) -> None:
-    script = CUT + b"put 6 x b\ncreateConnection 0 1\nstabilize\nprintStore 0\nprintStore 1"
-    assert marked(b"x:a\nx:b\n", script=script, conflicts=conflicts).notes == (
-        "The answers to lines 10 and 11 can't both be right. "
-        "After the stabilize in line 9, server 0 had x = a in line 10, but server 1 had x = b in line 11.",
-    )
+def test_natural_division_wins_a_tie() -> None:
+    """Replication takes only one hop, so each store lacks the keys from the far end of the chain."""
+    script = [f"joinServer {server}\njoinClient {server + 5} {server}" for server in range(3)]
+    script += ["breakConnection 0 2", "put 5 c 0", "put 6 b 1", "put 7 a 2", "stabilize"]
+    script += [f"printStore {server}" for server in range(3)]
+    stores = [["b:1", "c:0"], ["a:2", "b:1", "c:0"], ["a:2", "b:1"]]
+    result = marked(printed(stores), script="\n".join(script).encode())
+    assert [row.got.split() for row in result.differences] == [stores[0], stores[2]]
 
 
 @pytest.mark.parametrize(("value", "hint"), [(b"old", True), (b"b", True), (b"null", False), (b" ERR_KEY", False)])
@@ -97,12 +111,13 @@ def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool
     script, stores = stores_that_lose_keys(40, writers, has_gossip, lost)
     if not is_sorted:
         stores = [Random(number).sample(store, len(store)) for number, store in enumerate(stores)]
-    test = case(script, check=check)
-    program = FaultyProgram({question.line: store for question, store in zip(test.questions, stores, strict=True)})
-    differences = explained(test, program)[0].differences
-    first = int(check == "guarantees" and has_gossip)  # Until the next store, another division is valid.
-    lost = lost[first : first + 1] if check == "guarantees" else lost  # Only one violation is reported.
-    assert [wrong.got.split() for wrong in differences] == stores[5 + first : 5 + first + len(lost)]
+    result = marked(printed(stores), script=script, check=check)
+    if check == "guarantees":  # The stores can be divided in several ways, so none is quoted.
+        ((server, key),) = re.findall(r"Server (\d) had no k(\d+) ", result.notes[0])
+        assert int(key) == lost[int(server)] and not result.differences
+        return
+    differences = result.differences
+    assert [wrong.got.split() for wrong in differences] == stores[5:]
     assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
 
 
@@ -122,8 +137,19 @@ def test_lost_keys_cost_little_more_than_none(check: str) -> None:
 def test_excerpt_of_a_leak_has_the_break() -> None:
     script = CUT + b"put 5 y b\n" * 60 + b"get 6 x\nget 5 z"
     assert 5 in dict(marked(b"x:a\nz:ERR_KEY\n", script=script).excerpt)
-    script = script.replace(b"get 6 x", b"get 5 y\nget 6 x")
-    assert dict(marked(b"y:ERR_DEP\nx:a\nz:ERR_KEY\n", script=script).excerpt).keys() & {67, 68} == {67}
+
+
+@pytest.mark.parametrize(("output", "has_excerpt"), [(b"x:b\n", True), (b"x:a\n", False), (b"x:", False)])
+def test_wrong_answer_before_a_crash_has_an_excerpt(output: bytes, has_excerpt: bool) -> None:
+    test = case(CUT + b"get 5 x\n" + b"put 5 y b\n" * 60 + b"get 5 y")
+    excerpt = dict(mark(test, RunResult(output, b"", "ended", -11)).excerpt)
+    assert excerpt.keys() >= {6, 7} if has_excerpt else not excerpt
+
+
+def test_excerpt_of_an_unclear_failure_has_the_lines_that_its_example_cites() -> None:
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 x a\nstabilize\n" + b"createConnection 0 1\n" * 60
+    result = marked(b"x:a\n", script=script + b"printStore 0\nprintStore 1", check="guarantees")
+    assert "One possible division" in result.notes[0] and {4, 5} <= dict(result.excerpt).keys()
 
 
 @pytest.mark.parametrize(("cut_off", "notes"), [(True, 1), (False, 2)])
@@ -149,12 +175,5 @@ def test_answer_that_a_kill_may_have_cut_short(output: bytes, ending: str, statu
     assert [row.line for row in result.differences if "may be incomplete" in str(row.why)] == lines
 
 
-@pytest.mark.parametrize(
-    ("extra", "note"),
-    [
-        (b"a:red", "Output line 7 ('a:red') counts as an extra answer. It may repeat the answer to line 12 (get 5 a)."),
-        (b"c:big", "Output line 7 ('c:big') counts as an extra answer."),
-    ],
-)
-def test_extra_answer_is_quoted(extra: bytes, note: str) -> None:
-    assert marked(CORRECT + extra).notes == (note,)
+def test_extra_answer_is_quoted() -> None:
+    assert marked(CORRECT + b"a:red").notes == ("Output line 7 ('a:red') counts as an extra answer.",)

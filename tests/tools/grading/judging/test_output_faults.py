@@ -4,7 +4,7 @@ import pytest
 from support.cases import CORRECT, case, marked
 
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
-from tools.grading.judging.marking import TIE, mark
+from tools.grading.judging.marking import mark
 from tools.grading.judging.verdict import check_run
 from tools.grading.running.program import RunResult
 
@@ -67,12 +67,6 @@ def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool)
     for word in words.split():
         (violation,) = marked(CORRECT.replace(b"ERR_KEY", word), check="guarantees").violations
         assert (UNKNOWN_DATA_HINT in violation.message) == has_hint, word
-
-
-def test_equally_good_alignments_are_a_tie() -> None:
-    result = marked(b"x:a\n", script=START + b"put 5 x a\nget 5 x\nprintStore 0", check="outputs")
-    (sentence,) = [*result.notes, *(why for row in result.differences for why in row.why)]
-    assert sentence.startswith(TIE)
 
 
 def test_stale_answers_are_not_shifted_into_place() -> None:

@@ -1,5 +1,6 @@
-"""Reruns name the command at fault, and claim nothing false. The oracle knows what each command really printed."""
+"""Reruns name the command at fault, and claim nothing false. Each program knows what its commands print."""
 
+import re
 from collections import Counter
 from collections.abc import Callable
 from itertools import count
@@ -9,61 +10,21 @@ import pytest
 from submissions.variants import NoMultiHop, NoReadYourWrites, Plain, RandomGossip
 from support.cases import case as make_case
 from support.faulty_programs import TRACEBACK, FaultyProgram, explained
-from support.ready_made import answers_of, marked, ready_made
+from support.ready_made import answers_of, ready_made
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import RERUN, Mark, mark, summarize
+from tools.grading.judging.marking import ALL_CORRECT, RERUN, Mark, mark, summarize
 from tools.grading.running.program import RunResult
-
-PLANS = (
-    *("omit", "repeat", "debug", "noise", "omit omit omit", "repeat repeat", "omit repeat debug", "omit exit"),
-    *("crash", "crash exception", "crash buffer", "omit crash exception", "debug crash buffer"),
-)
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\n"
 GETS = make_case(START + b"put 5 x a" + b"\nget 5 x\nput 5 y b" * 30, check="guarantees")
 """A long script, whose gets are in the even lines from 6."""
 
 
-def faulty(case: Case, plan: str, seed: object = 0) -> FaultyProgram:
-    rng, program = Random(f"{case.name} {plan} {seed}"), FaultyProgram(answers_of(Plain(), case))
-    for fault in plan.split():
-        if fault == "crash":
-            program.crash = rng.choice([*case.commands])
-        elif fault == "exception":
-            program.status = 1
-        elif fault == "buffer":
-            program.buffer = rng.choice([16, 100, 4096])
-        elif fault == "exit":
-            program.fails_at_exit = True
-        else:
-            program.plant(case, fault, rng)
-    return program
-
-
 def located(result: Mark) -> list[str]:
     return [note.removeprefix(RERUN) for note in result.notes if note.startswith(RERUN)]
-
-
-@pytest.mark.parametrize("step", [25, pytest.param(1, marks=pytest.mark.long)], ids=["sample", "all"])
-@pytest.mark.parametrize("plan", PLANS)
-def test_no_statement_is_false(plan: str, step: int) -> None:
-    for case in ready_made()[1::step] if step > 1 else ready_made():
-        program = faulty(case, plan)
-        before = mark(case, program(case))
-        if before.correct or not marked(case, program.due).correct:  # An expected output may demand another winner.
-            continue
-        after, _ = explained(case, program)
-        assert (after.correct, after.gained, after.total) == (before.correct, before.gained, before.total)
-        assert not [*program.false_statements(case, after)], (case.name, program.changed, after.notes)
-        if "debug" not in plan:  # Without a rerun, such a line may look exactly like a leak.
-            assert not [*program.false_statements(case, before)], (case.name, program.changed, before.notes)
-        if "crash" in plan and not program.changed:
-            assert located(after)[0].startswith(f"With line {program.crash} "), (case.name, after.notes)
-        elif len(program.changed) == 1 and after.violations and not program.crash:
-            assert {*program.changed} <= {*after.violations[0].at_fault}, (case.name, program.changed, after.notes)
 
 
 @pytest.mark.long
@@ -74,7 +35,8 @@ def test_violations_keep_their_findings(bug: type[Plain]) -> None:
         before = mark(case, program(case))
         if before.violations:
             after, runs = explained(case, program)
-            assert before.violations[0].line and after == before and runs <= 8, (case.name, after.notes)
+            assert before.violations[0].line and runs <= 12, (case.name, after.notes)
+            assert after._replace(is_confirmed=False) == before, (case.name, after.notes)
 
 
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])
@@ -82,7 +44,7 @@ def test_violations_keep_their_findings(bug: type[Plain]) -> None:
     ("line", "printed", "sentence"),
     [
         (6, [], "(get 5 x) added as the last command, it printed nothing more. That command must print one line,"),
-        (6, ["x:None"], "(get 5 x) added as the last command, it also printed 'x:None'."),
+        (6, ["x:a"] * 2, "(get 5 x) added as the last command, it also printed 'x:a' and 'x:a'."),
         (7, ["a"] * 5, "it also printed 'a', 'a', 'a' and 2 more lines. That command must print nothing."),
     ],
 )
@@ -91,8 +53,64 @@ def test_wrong_format_is_located(check: str, line: int, printed: list[str], sent
     program = FaultyProgram(answers_of(Plain(), case), {line: printed})
     result, _ = explained(case, program)
     assert result.differences == mark(case, program(case)).differences
-    assert result.notes[0].startswith(f"{RERUN}With line {line} ") and sentence in result.notes[0]
+    assert located(result)[0].startswith(f"With line {line} ") and sentence in located(result)[0]
     assert line in dict(result.excerpt) and len(result.violations) == (check == "guarantees")
+
+
+def test_announcement_precedes_the_reasons() -> None:
+    result, _ = explained(GETS, FaultyProgram(answers_of(Plain(), GETS), {7: ["hello"]}))
+    assert result.notes[0] == ALL_CORRECT and result.notes[1].startswith(RERUN)
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_truncated_value_is_not_called_a_wrong_number_of_lines(check: str) -> None:
+    case = make_case(START + b"put 5 x " + b"a" * 200 + b"\nget 5 x", check=check)
+    result, _ = explained(case, FaultyProgram({6: ["x:" + "a" * 100]}))
+    assert "one line" not in str(result.notes) and not result.is_misaligned
+    assert {6} == {*(row.line for row in result.differences), *(n for one in result.violations for n in one.lines)}
+
+
+def one_command_late(program: FaultyProgram) -> Callable[[Case], RunResult]:
+    """Execute each command only when the next one arrives, and so never the last."""
+    return lambda case: program(case.start(max(0, len(case.script) - 1)))
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_lost_last_answer_is_not_blamed_on_an_earlier_line(check: str) -> None:
+    case = make_case(START + b"put 5 x a\nprintStore 0\nget 5 z\nput 5 y b\nget 5 y", check=check)
+    program = one_command_late(FaultyProgram(answers_of(Plain(), case)))
+    result, _ = explained(case, program)
+    assert {*re.findall(r"[Ll]ine (\d+)", str(result.notes)), *(str(row.line) for row in result.differences)} == {"9"}
+    assert {violation.kind for violation in result.violations} <= {Kind.FORMAT}
+
+
+@pytest.mark.parametrize("rest", [b"put 5 y b\nget 5 z", b"stabilize\nget 5 z", b"stabilize\nstabilize"])
+@pytest.mark.parametrize("fault", [{"crash": 5}, {"changed": {5: ["hello"]}}], ids=["crash", "extra line"])
+def test_late_effect_is_not_blamed_on_the_next_line(fault: dict, rest: bytes) -> None:
+    case = make_case(START + b"put 5 x a\n" + rest, check="guarantees")
+    assert not located(explained(case, one_command_late(FaultyProgram({}, **fault)))[0])
+
+
+@pytest.mark.parametrize("rest", [b"", b"\nget 5 z"])
+def test_stabilize_is_not_its_own_control(rest: bytes) -> None:
+    def program(case: Case) -> RunResult:
+        return RunResult(b"", b"", "ended", -11 if b"stabilize" in case.script else 0)
+
+    case = make_case(START + b"stabilize" + rest, check="guarantees")
+    assert located(explained(case, program)[0])[0].startswith("With line 5 ")
+
+
+@pytest.mark.parametrize(("rest", "is_confirmed"), [(b"", False), (b"\nget 5 z", True)])
+def test_empty_store_at_the_end_confirms_nothing(rest: bytes, is_confirmed: bool) -> None:
+    case = make_case(START + b"put 5 x a\nprintStore 0" + rest, check="guarantees")
+    result, _ = explained(case, FaultyProgram({7: ["z:ERR_KEY"]}))
+    assert (result.violations[0].line, result.is_confirmed) == (6, is_confirmed)
+
+
+def test_control_run_waits_for_the_same_answers() -> None:
+    case = make_case(START + b"get 5 x\nput 5 x a\nget 5 x\nprintStore 0", per_line=0.1)
+    control = case.without(5)
+    assert [control.script[index] for index in sorted(control.awaited)] == [b"get 5 x", b"printStore 0"]
 
 
 def test_debug_line_that_looks_like_a_leak() -> None:
@@ -110,19 +128,19 @@ def test_debug_line_that_only_a_later_answer_exposes() -> None:
     case, program = make_case(script, check="guarantees"), FaultyProgram({8: ["x:ERR_KEY"]}, {7: ["x:a"]})
     assert mark(case, program(case)).violations[0].lines == (6, 8)
     result, _ = explained(case, program)
-    assert not [*program.false_statements(case, result)] and result.violations[0].kind is Kind.UNCLEAR
+    assert not result.differences and result.violations[0].kind is Kind.UNCLEAR
+    assert result.is_misaligned
     longer = make_case(script + b"\nget 5 z", check="guarantees")  # Its output is malformed, which remains the finding.
-    assert explained(longer, program)[0] == mark(longer, program(longer))
+    assert explained(longer, program)[0].notes == mark(longer, program(longer)).notes
 
 
-def test_rerun_decides_between_a_violation_and_an_omission() -> None:
+def test_rerun_locates_an_omission_but_creates_no_violation() -> None:
     case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 0", check="guarantees")
     results = [explained(case, FaultyProgram({line: ["x:a"]}))[0] for line in (6, 7)]
     assert [(one.kind, one.lines) for result in results for one in result.violations] == [
-        (Kind.RETENTION, (7,)),
+        (Kind.UNCLEAR, (6, 7)),
         (Kind.FORMAT, (6,)),
     ]
-    assert [row.got for row in results[0].differences] == ["(nothing)"] and not results[0].notes
 
 
 def test_wrong_answer_and_crash_are_both_reported() -> None:
@@ -132,16 +150,16 @@ def test_wrong_answer_and_crash_are_both_reported() -> None:
 
 
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])
-def test_wrong_value_takes_two_reruns_and_keeps_its_mark(check: str) -> None:
+def test_wrong_value_takes_three_reruns_and_keeps_its_mark(check: str) -> None:
     case = make_case(b"\n".join(GETS.script), check=check)
     program = FaultyProgram(answers_of(Plain(), case), {8: ["x:ERR_KEY"], 40: ["x:ERR_KEY"]})
-    assert explained(case, program) == (mark(case, program(case)), 2)
+    assert explained(case, program) == (mark(case, program(case))._replace(is_confirmed=check == "guarantees"), 3)
 
 
 def test_both_answers_of_a_contradiction_are_measured() -> None:
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
     case, program = make_case(script, check="guarantees"), FaultyProgram({7: ["x:b"], 8: ["x:a"]})
-    assert explained(case, program) == (mark(case, program(case)), 2)
+    assert explained(case, program) == (mark(case, program(case))._replace(is_confirmed=True), 4)
 
 
 def test_answer_that_only_the_expected_outputs_forbid_is_the_first_fault() -> None:
@@ -207,10 +225,11 @@ def test_unreliable_reruns_blame_no_line(name: str) -> None:
     assert not located(explained(GETS, UNRELIABLE[name]())[0])
 
 
-def test_violation_that_is_not_repeated_decides_nothing() -> None:
-    case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 0", check="guarantees")
-    program = scripted(FaultyProgram({6: ["x:a"]}), FaultyProgram({6: ["x:a"], 7: ["x:a"]}))
-    assert [one.kind for one in explained(case, program)[0].violations] == [Kind.UNCLEAR]
+def test_output_that_varies_refutes_no_quote() -> None:
+    case = make_case(START + b"put 5 x a\nget 5 z\nprintStore 1\nput 5 y b", check="guarantees")
+    leaks, is_late = FaultyProgram({6: ["z:ERR_KEY"], 7: ["x:a"]}), FaultyProgram({6: ["z:ERR_KEY"], 8: ["x:a"]})
+    result, _ = explained(case, scripted(is_late, leaks))
+    assert (result.violations[0].kind, result.is_misaligned, result.is_confirmed) == (Kind.ISOLATION, False, False)
 
 
 def test_other_notes_and_findings_are_kept() -> None:

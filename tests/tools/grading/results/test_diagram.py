@@ -31,14 +31,20 @@ def test_wrong_answers_are_contrasted_with_the_right_ones() -> None:
     script = (
         START + b"nonsense\nstabilize\nget 5 a\nget 5 z\nget 5 y\nget 5 x\nprintStore 0\nget 5 w\nprintStore 1\nget 5 v"
     )
-    page = page_of(case(script, errors=True), b"a:ERR_DEP\nz:b\nx:ERR_KEY\nw:ERR_KEY\na:b\nv:ERR_KEY\n")
+    page = page_of(case(script, errors=True), b"a:ERR_DEP\nz:b\ny:ERR_KEY\nx:ERR_KEY\nw:ERR_KEY\na:b\nv:ERR_KEY\n")
     assert answers_in(page) == [
-        *("get v → ERR_KEY", "get w → ERR_KEY", "get x → ERR_KEY", "✗ ERR_DEP, not b", "✗ b, not ERR_KEY"),
-        *("✗ no answer, not ERR_KEY", "✗ printStore 0", "✗ printStore 1: a:b"),
+        *("get v → ERR_KEY", "get w → ERR_KEY", "get x → ERR_KEY", "get y → ERR_KEY"),
+        *("✗ ERR_DEP, not b", "✗ b, not ERR_KEY", "✗ printStore 0", "✗ printStore 1: a:b"),
     ]
     marks = Counter(re.findall(r'<path d="M[\d.]+ [\d.]+([^"]*)" fill="([^"]*)" stroke="([^"]*)"', page))
-    assert [marks[MARKS[style]] for style in ("ERR_DEP", "get", "put")] == [1, 2, 2]
+    assert [marks[MARKS[style]] for style in ("ERR_DEP", "get", "put")] == [1, 1, 2]
     assert "marks the wrong ones" in page and ">get 5 a</text>" in page
+
+
+def test_only_an_output_with_one_division_has_a_diagram() -> None:
+    test = case(START + b"get 5 a\nget 5 z")
+    assert "✗ no answer, not ERR_KEY" in answers_in(page_of(test, b"a:b\n", "time"))
+    assert "<svg" not in page_of(test, b"a:b\n")
 
 
 def test_request_is_shown_only_if_the_client_has_one_server() -> None:

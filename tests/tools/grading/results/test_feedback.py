@@ -28,10 +28,13 @@ printStore 0
 
 
 def page(tests: Path, answers: str | bytes, script: str = SCRIPT) -> Path:
-    """Grade a program that always prints these answers, and return its page."""
+    """Return the page of a program that prints one of these lines per question, and the rest for the last."""
     tests.mkdir(exist_ok=True)
     (tests / "answers.txt").write_text(script)
-    ann = hand_in(tests.parent / "ann", {"master": "#!/bin/sh\ncat answers\n", "answers": answers})
+    total = len(re.findall("(?m)^(get|printStore)", script))
+    program = "#!/bin/sh\nn=$(grep -cE '^(get|printStore)')\n"
+    program += f"[ $n = {total} ] && exec cat answers\nhead -n $n answers\n"
+    ann = hand_in(tests.parent / "ann", {"master": program, "answers": answers})
     done = grade(tests, "--submissions", ann, "--feedback", tests.parent / "pages", "--quiet")
     assert (done.returncode, done.stdout) == (0, "")
     assert re.fullmatch("(note: the runs shared .*\n)?(Needs your attention:\n.* machine was busy.*\n)?", done.stderr)

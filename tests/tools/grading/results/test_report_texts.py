@@ -21,8 +21,9 @@ SHORT = b"joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a"
 LONG = b"joinServer 0\njoinClient 5 0" + b"\nget 5 a" * 59
 
 PASSED = Mark(True, 1, 1)
-BROKEN = Mark(False, 0, 1, notes=("It exited.", "Set a pattern."), startup_error="Oops", advice=("Set a pattern.",))
-TIE = Difference(4, "get 5 a", ("a:b", "a:c"), NOTHING, ("It is <b>.", "Or c."), ("hello",), 1, 2, 3, rivals=(3,))
+BROKEN = Mark(False, 0, 1, notes=("It exited.", "Set a pattern."), advice=("Set a pattern.",))
+OLD_TIE = Difference(4, "get 5 a", ("a:b", "a:c"), NOTHING, ("It is <b>.", "Or c."), ("hello",), 1, 2, 3, rivals=(3,))
+"""As a record of 0.11.0 may have it."""
 
 
 def wrong(line: int, got: str = "a:x") -> Difference:
@@ -42,14 +43,14 @@ def whole_class() -> list[SubmissionResult]:
     crash = Mark(False, 0, 1, notes=("It crashed.",), violations=(RunViolation(Kind.CRASH, 0, "", lines=(2,)),))
     ann = results(
         ("passed", short, (PASSED._replace(notes=("It left a process.",)),)),
-        ("tie", short, (Mark(False, 0, 1, (TIE,), ("A note.",), output="hello", suggested_pattern="x"),)),
+        ("tie", short, (Mark(False, 0, 1, (OLD_TIE,), ("A note.",), output="hello", suggested_pattern="x"),)),
         ("many", long, (Mark(False, 50, 59, many, excerpt=((2, ""), (3, "a:x"))),)),
         ("stale", long, (stale,)),
-        ("crash", long, (crash._replace(excerpt=((2, ""),)),)),
+        ("crash", long, (crash._replace(excerpt=((2, ""),), rerun_unfinished=True),)),
         ("flaky", long, (PASSED, crash)),
         ("silent", case(b"joinServer 0"), (Mark(False, 0, 1),)),
         ("broken", short, (BROKEN,)),
-        ("broken_again", short, (BROKEN,)),
+        ("broken_again", short, (BROKEN._replace(rerun_skipped=True),)),
         ("later", case(SHORT, visibility="after_due_date"), (Mark(False, 0, 1),)),
         ("secret", hidden, (crash,)),
     )

@@ -1,15 +1,13 @@
-"""From marks to scores, and which outputs count as having answers."""
+"""From marks to scores."""
+
+from dataclasses import MISSING, fields
 
 import pytest
 from support.cases import case
 
-from tools.grading.execution.grader import collect, has_answers
-from tools.grading.execution.inputs import input_of
-from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.marking import Mark
-from tools.grading.results.scoring import CaseResult, SubmissionResult
-
-START = b"joinServer 0\njoinClient 5 0\nput 5 a b\nput 5 c d\nget 5 a\n"
+from tools.grading.results.scoring import CaseResult, SubmissionResult, combine_runs
+from tools.grading.running.program import RunResult
 
 
 def result(gained: int, total: int, **settings: object) -> CaseResult:
@@ -36,35 +34,12 @@ def test_threshold(submission: SubmissionResult, reached: float, missed: float) 
     assert submission.has_mark and submission.reaches(reached) and not submission.reaches(missed)
 
 
-def test_each_submission_is_collected_once() -> None:
-    faults = Fault.EMPTY, Fault.REVIEW
-    submissions = [Submission(fault.name, problem="no", fault=fault) for fault in faults]
-    submissions += [Submission(fault.name, fault=fault) for fault in faults] + [Submission("stopped")]
-    graded = [(index, result(1, 1)) for index in (3, 2, 2, 3)]
-    found = collect(submissions, iter([*graded, (4, "a bug")]), [case()] * 2)
-    assert [(index, len(one.cases), one.is_empty, one.advice) for index, one in found] == [
-        (0, 0, True, ()),
-        (1, 0, False, ("no",)),
-        (2, 2, False, ()),
-        (3, 2, False, ()),
-        (4, 0, False, ("a bug",)),
-    ]
-
-
-def test_input_is_held_back_only_with_per_line() -> None:
-    assert [input_of(case(per_line=seconds)).pause for seconds in (0, 0.5)] == [None, 0.5]
-
-
-@pytest.mark.parametrize(
-    ("rest", "pattern", "output", "expected"),
-    [
-        (b"", "", b"c:wrong", True),
-        (b"printStore 0", "", b"a:wrong", True),
-        (b"printStore 0", "", b"c:d", False),
-        (b"printStore 0", "^(?P<value>.*)$", b"d", True),
-        (b"", "", b"a is b", True),
-        (b"", "", b"plan b", False),
-    ],
-)
-def test_has_answers(rest: bytes, pattern: str, output: bytes, expected: bool) -> None:
-    assert has_answers(case(START + rest, pattern=pattern), output) == expected
+def test_combining_runs_loses_no_field() -> None:
+    """No field has its default here, so a new one fails this test until it is set, and `combine_runs` keeps it."""
+    failed = Mark(False, 0, 1)
+    run = CaseResult(case(), 2, (failed,), 0.5, False, {failed: RunResult(b"", b"", "ended")})
+    for field in fields(CaseResult):
+        default = field.default if field.default_factory is MISSING else field.default_factory()
+        assert getattr(run, field.name) != default
+    assert combine_runs(run.case, 2, [run]) == run
+    assert combine_runs(run.case, 2, [run, result(1, 1)]).has_answers

@@ -18,7 +18,7 @@ from support.sources import copy_sources, edit
 
 import scripts.grade
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
-from tools.grading.execution.grader import Grader, collect
+from tools.grading.execution.grader import Grader
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.running.program import Input, Limits
@@ -113,9 +113,7 @@ def test_bug_affects_only_one_submission(
     bob = Submission("bob", command=("echo", cases.CORRECT.decode()))
     submissions, suite = [replace(bob, command=tuple(command)), bob], [cases.case()] * 3
     with Workers(1) as workers:
-        (_, first), (_, second) = collect(
-            submissions, Grader(suite, workers, Limits(), explain).grade(submissions), suite
-        )
+        (_, first, _), (_, second, _) = Grader(submissions, suite, workers, Limits(), explain).grade()
     assert (first.cases, second.score) == ((), second.max_score) and "bug in Daadkvs" in first.problem
     assert "Traceback" in capfd.readouterr().err
 
@@ -211,7 +209,7 @@ def test_no_signal_or_status_looks_like_a_bug(target: str) -> None:
     [
         ("intake/submissions.py", "    program, *arguments = submission.command"),
         ("judging/marking.py", "    advice = [run.hint] if run.hint else []"),
-        ("results/reporters.py", "    repeated = repeated_errors(result.cases)\n    for"),
+        ("results/reporters.py", "    width = max("),
     ],
     ids=["intake", "marking", "results"],
 )
