@@ -295,3 +295,19 @@ with socket.create_server(("127.0.0.1", 7311)):
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
     assert done.stdout.count(hint) == 2, done
     assert ("SO_REUSEADDR" in done.stdout) == ("data file" in done.stdout) == ("7311" not in hint)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("code", "status", "is_hinted"),
+    [
+        pytest.param("import sys; open(sys.argv[1])", 2, True, id="opens its argument"),
+        pytest.param("print('usage: master FILE')", 1, True, id="prints its usage"),
+        pytest.param("import sys; sys.stdin.read()", 1, False, id="reads and prints nothing"),
+        pytest.param("import sys; sys.stdin.read(); [][0]", 2, False, id="reads and fails"),
+        pytest.param("def f()", 2, False, id="syntax error"),
+        pytest.param("mian()", 2, False, id="typo"),
+    ],
+)
+def test_hint_about_stdin(tmp_path: Path, code: str, status: int, is_hinted: bool) -> None:
+    assert ("comes on stdin" in search(program(tmp_path, code), status=status)) == is_hinted

@@ -4,14 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from base.system.display import printable
 from tools.grading.bug_search.finding import Finding
+from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
 from tools.grading.judging.excerpts import relevant_lines
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.marking import summarize
 from tools.grading.judging.output import ParsedOutput, read_lines
-from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
-
-STDIN_HINT = "The script comes on stdin, not as a file argument."
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60
@@ -50,7 +48,7 @@ def details(finding: Finding) -> Iterator[str]:
         yield from _excerpt("Its output:", output.raw, violation.output_line)
         yield ""
         yield _EXPECTED_FORM
-        if not output.answers and not resemble_answers(case, output.raw + stderr):
+        if needs_stdin_hint(run):
             yield STDIN_HINT
     if violation.kind in (Kind.FORMAT, Kind.CRASH, Kind.HANG) and len(stderr) > 1:  # The message quotes one line.
         yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])

@@ -12,15 +12,15 @@ from functools import partial
 from itertools import islice
 
 from base.system.display import printable
-from tools.grading.bug_search.descriptions import STDIN_HINT
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
+from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
+from tools.grading.judging.crashes import describe_ending, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -176,7 +176,7 @@ class BugSearch:
         if (is_trivial and refused) or _has_failed(self._run_alone([])):
             notes = describe_ending(run, answers_missing=True)
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
-            hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
+            hints = [STDIN_HINT] if needs_stdin_hint(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 

@@ -122,6 +122,8 @@ class RunResult(NamedTuple):
     """Whether `Input.spare` was used up, so that lines may have been sent before it was ready for them."""
     time_limit: float = Limits().seconds
     """The limit that reports name. The run may have been given more time."""
+    ignored_input: bool = False
+    """Whether it read none of its input. This is measured only for an input of at most `select.PIPE_BUF` bytes."""
 
     @property
     def charged_seconds(self) -> float:
