@@ -73,9 +73,12 @@ def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
             yield _document(f"{result.name}: {result.outcome}", _submission(result, timeline))
 
 
-def failure_page(title: str, case: Case, mark: Mark) -> str:
+def failure_page(title: str, case: Case, mark: Mark, replay_command: str = "") -> str:
     """Render a page about one failed run. Blocks while a master runs the script for the diagram."""
-    return _document(title, [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)])
+    body = [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)]
+    if replay_command:
+        body.insert(0, f"<p>To run this script again: <code>{_text(replay_command, sys.maxsize)}</code></p>")
+    return _document(title, body)
 
 
 def _document(title: str, body: Iterable[str]) -> str:
