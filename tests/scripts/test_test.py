@@ -59,13 +59,17 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
     (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
-    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nFix .* {saved}\n\Z", output)
+    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nOpen .*html\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
     assert sentence in search(tmp_path, saved)
     search(tmp_path, saved, "--allow-err-key", status=0)
+    assert "dep.html" in search(program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())"), saved)
+    page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
+    assert "ZeroDivisionError" in page and sentence not in page
     search(program(tmp_path, "main(Plain())"), saved, status=0)
+    assert "replay of this script passed" in (tmp_path / saved).with_suffix(".html").read_text()
 
 
 @pytest.mark.long

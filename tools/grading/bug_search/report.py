@@ -3,6 +3,7 @@
 import shlex
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Literal
 
@@ -11,7 +12,7 @@ from base.system.stop_signals import deferred_signals
 from control.console.output import terminal
 from tools.grading.bug_search.descriptions import describe, details
 from tools.grading.bug_search.finding import Finding
-from tools.grading.bug_search.saving import save
+from tools.grading.bug_search.saving import has_own_page, note_pass, page_of, save, save_run
 from tools.grading.judging.marking import summarize
 
 Source = Literal["trivial script", "test", "random script", "script"]
@@ -32,13 +33,18 @@ class SearchReport:
         self._replay_command = replay_command
         self._first: Finding | None = None  # the failure to fix first
         self._has_others = False
+        self._with_page: set[str] = set()  # the scripts whose pages this search has written
 
     def add_failure(self, finding: Finding, source: Source) -> None:
-        """Count and print a failed script. Unless it is replayed, save it under its name."""
+        """Count and print a failed script, and save it under its name. Of a replayed one, only update the page."""
         name = finding.trial.case.name
         with deferred_signals():
             self.failures[source] += 1
-            finding = finding._replace(path=name) if source == "script" else self._save(finding, name)
+            if source == "script":
+                finding = finding._replace(path=name)
+                self._update_page(finding)
+            else:
+                finding = self._save(finding, f" in {name}", name)
             if self._first:
                 self._list(finding, finding.path or name)
             else:
@@ -48,7 +54,7 @@ class SearchReport:
     def add_shrunk(self, finding: Finding, is_first: bool) -> None:
         """Save and print the result of shrinking. *is_first* means that it came from the first failure."""
         with deferred_signals():
-            finding = self._save(finding)
+            finding = self._save(finding, " after shrinking")
             if is_first and self._first:
                 _print("", *describe(finding, f" after shrinking{_saved_as(finding)}"))
                 if finding.trial.case.script != self._first.trial.case.script:
@@ -57,8 +63,14 @@ class SearchReport:
             else:
                 self._list(finding, f"{finding.path or finding.trial.case.name} (after shrinking)")
 
+    def add_pass(self, script: Path) -> None:
+        """Update the page of a replayed script that has passed."""
+        with deferred_signals(), self._noting_errors(script.parent):
+            if has_own_page(script, self._folder):
+                note_pass(script)
+
     def summary(self, seed: int) -> Iterator[str]:
-        """Yield how many scripts have failed, and the command that replays the first one."""
+        """Yield how many scripts have failed, and the page and the replay command of the first one."""
         counts = {source: counted(number, source) for source, number in self.runs.items()}
         if self.failures:
             counts = {source: f"{self.failures[source]} of {total}" for source, total in counts.items()}
@@ -75,16 +87,38 @@ class SearchReport:
         _print(f"  {printable(name, 500)}: {printable(summarize(finding.violation, finding.trial.run), 500)}")
 
     def _advice(self) -> Iterator[str]:
-        if self._first and self._first.path:
-            yield f"Fix this one first: {self._replay_command} {printable(shlex.quote(self._first.path), 500)}"
+        if not self._first or not self._first.path:
+            return
+        path = self._first.path
+        if path in self._with_page:
+            yield f"Open this page for an explanation: {printable(str(page_of(Path(path))), 500)}"
+        yield f"Fix this one first: {self._replay_command} {printable(shlex.quote(path), 500)}"
 
-    def _save(self, finding: Finding, name: str = "") -> Finding:
-        """Return the finding with the path of its file, if that could be written."""
+    def _save(self, finding: Finding, location: str, name: str = "") -> Finding:
+        """Return the finding with the path of its file, if that could be written. *location* ends its page's title."""
+        with self._noting_errors(self._folder):
+            finding = finding._replace(path=str(save(finding, self._folder, name)))
+            self._save_run(finding, location)
+        return finding
+
+    def _update_page(self, finding: Finding) -> None:
+        """Let the page of a replayed script describe the first failure of this replay."""
+        script = Path(finding.path)
+        with self._noting_errors(script.parent):
+            if finding.path not in self._with_page and has_own_page(script, self._folder):
+                self._save_run(finding, " in the latest replay")
+
+    def _save_run(self, finding: Finding, location: str) -> None:
+        save_run(finding, location, self._replay_command)
+        self._with_page.add(finding.path)
+
+    @contextmanager
+    def _noting_errors(self, folder: Path) -> Iterator[None]:
+        """Keep a failure to write in *folder* for the end, so that the search goes on."""
         try:
-            return finding._replace(path=str(save(finding, self._folder, name)))
+            yield
         except OSError as error:
-            self.save_error = f"{self._folder}: {error.strerror}"
-            return finding
+            self.save_error = f"{folder}: {error.strerror}"
 
 
 def show_progress(share: float, activity: str) -> None:

@@ -10,6 +10,7 @@ from bisect import insort
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
+from pathlib import Path
 
 from base.system.display import printable
 from tools.grading.bug_search.finding import Finding
@@ -107,6 +108,8 @@ class BugSearch:
             trials = [self._adopt_pattern(trial, "script") for trial in trials]
             if kinds := [kind for trial in trials for kind in trial.kinds]:
                 self._add_failure(_tally(trials, kinds[0]), "script")
+            elif not self._runner.pattern:  # Otherwise it may have passed only in the adopted format.
+                self._report.add_pass(Path(case.name))
 
     def _run_batch(self, cases: Sequence[Case], source: Source) -> float:
         """Run scripts in parallel, and then record them in their own order. Return how long they ran."""

@@ -1,5 +1,6 @@
 """What the report prints about given runs."""
 
+import html
 from pathlib import Path
 
 import pytest
@@ -42,6 +43,7 @@ def test_first_failure_in_full_and_a_line_for_each_other(
         "   1  joinServer 0",
         "Crash after shrinking, saved as crash.txt",
         *shown,
+        "Open this page for an explanation: crash.html",
         "Fix this one first: replay crash.txt",
         "Other failures:",
         "  b.txt: Crash",
@@ -49,6 +51,7 @@ def test_first_failure_in_full_and_a_line_for_each_other(
     ]
     assert [*report.summary(0)] == [
         "Found failures in 2 of 4 tests.",
+        f"Open this page for an explanation: {tmp_path}/crash.html",
         f"Fix this one first: replay {tmp_path}/crash.txt",
     ]
 
@@ -68,6 +71,54 @@ def test_failures_that_cannot_be_saved(tmp_path: Path, capsys: pytest.CaptureFix
 def test_replayed_script_is_not_saved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     SearchReport(tmp_path, "replay").add_failure(finding(), "script")
     assert capsys.readouterr().out.startswith("Crash in a\n") and not any(tmp_path.iterdir())
+
+
+def test_shrunk_script_has_its_own_page(tmp_path: Path) -> None:
+    report = SearchReport(tmp_path, "replay --master 'a<b'")
+    report.add_failure(finding(name="original"), "test")
+    report.add_shrunk(finding(script="joinServer 1", name="original"), is_first=True)
+    assert "<title>Crash in original</title>" in (tmp_path / "original.html").read_text()
+    page = (tmp_path / "crash.html").read_text()
+    assert "<title>Crash after shrinking</title>" in page and "original" not in page
+    assert html.escape(f"replay --master 'a<b' {tmp_path}/crash.txt") in page
+
+
+def replayed(script: Path, folder: Path) -> str:
+    """Report a replay in which the program is killed by signal 11, and return the summary."""
+    report = SearchReport(folder, "replay")
+    report.add_failure(finding(KILLED._replace(status=-11, stdout=b"x:ERR_KEY\n"), name=str(script)), "script")
+    return "\n".join(report.summary(0))
+
+
+@pytest.mark.parametrize(("is_edited", "output"), [(False, "."), (True, "."), (False, "elsewhere")])
+def test_replay_replaces_the_page_and_the_logs(tmp_path: Path, is_edited: bool, output: str) -> None:
+    SearchReport(tmp_path, "replay").add_failure(finding(KILLED._replace(stderr=b"old\n")), "test")
+    if is_edited:
+        (tmp_path / "a.txt").write_text("joinServer 0\n")
+    assert f"{tmp_path}/a.html" in replayed(tmp_path / "a.txt", tmp_path / output)
+    page = (tmp_path / "a.html").read_text()
+    assert "signal 11" in page and "signal 9" not in page
+    assert {path.name: path.read_text() for path in tmp_path.glob("*.log")} == {"a.stdout.log": "x:ERR_KEY\n"}
+
+
+@pytest.mark.parametrize("name", ["a.html", "a.stdout.log"])
+def test_replay_keeps_an_edited_file(tmp_path: Path, name: str) -> None:
+    SearchReport(tmp_path, "replay").add_failure(finding(), "test")
+    (tmp_path / name).write_text("<h1>mine")
+    assert ("a.html" in replayed(tmp_path / "a.txt", tmp_path)) == (name != "a.html")
+    SearchReport(tmp_path, "replay").add_pass(tmp_path / "a.txt")
+    assert (tmp_path / name).read_text() == "<h1>mine"
+
+
+def test_page_says_whether_the_latest_replay_passed(tmp_path: Path) -> None:
+    report = SearchReport(tmp_path, "replay")
+    report.add_failure(finding(), "test")
+    report.add_pass(tmp_path / "a.txt")
+    report.add_pass(tmp_path / "a.txt")
+    page = (tmp_path / "a.html").read_text()
+    assert page.count("replay of this script passed") == 1 and "signal 9" in page
+    replayed(tmp_path / "a.txt", tmp_path)
+    assert "passed" not in (tmp_path / "a.html").read_text().replace(str(tmp_path), "")
 
 
 def test_summary_without_failures(tmp_path: Path) -> None:

@@ -184,6 +184,7 @@ def test_one_bug_at_a_time(report: SearchReport, tmp_path: Path, capsys: pytest.
     assert shrunk[0].endswith("after shrinking, saved as crash.txt") and "added as the last command" in shrunk[1]
     assert short_script != script and any("killServer" in line for line in short_script)
     starts = [
+        "Open this page for an explanation: crash.html",
         "Fix this one first: replay crash.txt",
         "Other failures:",
         "  b.txt: Availability violated: Client 5 got ERR_DEP for x in line 4",
@@ -191,7 +192,7 @@ def test_one_bug_at_a_time(report: SearchReport, tmp_path: Path, capsys: pytest.
         "  availability.txt (after shrinking): Availability violated: Client 5 got ERR_DEP for x in line 3",
     ]
     assert [line[: len(start)] for line, start in zip(others, starts, strict=True)] == starts
-    assert summary == ["Found failures in 3 of 4 tests.", starts[0]]
+    assert summary == ["Found failures in 3 of 4 tests.", *starts[:2]]
 
 
 @pytest.mark.long
