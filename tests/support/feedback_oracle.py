@@ -1,0 +1,227 @@
+"""Checks what a student is told against what each command really printed. It uses no code of the grader.
+
+`Run` is the truth about one planted program on one script. Each sentence is searched for the claims in `_CLAIMS`. If
+what is left of it still mentions a line or a violation, it counts as false, so that new wording must get a rule here.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from submissions.planted import CrashError, Gossips, Store, combine
+
+from support.feedback_readers import Output, Quote, Statement
+
+GUARANTEE = (
+    "Validity|Partition Isolation|Read Your Writes|Monotonic Reads|ERR_KEY instead of ERR_DEP|Eventual Consistency"
+    "|Write Retention|Durability|Availability"
+)
+
+
+class Run:
+    """What a program did on a script. Lines are numbered as in the script's file, and 0 is the exit."""
+
+    def __init__(self, bugs: str, script: Path) -> None:
+        lines = enumerate(script.read_text("utf-8").splitlines(), 1)
+        self.script = {line: text for line, text in lines if text and not text.startswith("#")}
+        numbers = [0, *self.script]
+        self.store = store = combine(bugs)(lambda _: None)
+        self.status, self.culprit = 0, None
+        try:
+            store.run(self.script.values())
+        except CrashError as crash:
+            self.status, self.culprit = store.exit_status(crash.status), numbers[crash.culprit]
+        reference = (Gossips if isinstance(store, Gossips) else Store)(lambda _: None)
+        reference.run(self.script.values())
+
+        self.stdout = [text for _, text in store.printed]
+        self.owners = [numbers[number] for number, _ in store.printed]
+        self.printed: dict[int, list[str]] = {line: [] for line in numbers}
+        for line, text in zip(self.owners, self.stdout, strict=True):
+            self.printed[line].append(text)
+        self.right = {numbers[number]: answer for number, answer in reference.computed.items()}
+        self.due = {0: [], **self.right, **{numbers[number]: answer for number, answer in store.computed.items()}}
+
+        self.wrong = {line for line in self.script if self.due[line] != self.right[line]}
+        self.short = {line for line in self.script if len(self.printed[line]) < len(self.due[line])}
+        self.late = {line for index, line in enumerate(self.owners) if 0 < line < max(self.owners[: index + 1])}
+        self.misprinted = self.late | {line for line in numbers if self.printed[line] != self.due[line]}
+
+    @property
+    def faulty(self) -> set[int]:
+        """The lines that feedback may blame."""
+        return self.wrong | self.misprinted | {self.culprit} - {None}
+
+    def count_faults(self) -> int:
+        """Count the lines of output that are missing, extra or wrong. A late line is both missing and extra."""
+        count = sum(2 * len(self.printed[line]) for line in self.late)
+        for line, printed in self.printed.items():
+            got, right = Counter(printed), Counter(self.right.get(line, ()))
+            count += max((got - right).total(), (right - got).total())
+        return count
+
+    def has_fault_by(self, line: int, faults: set[int]) -> bool:
+        return any(0 < fault <= line for fault in faults)
+
+    def value(self, line: int, key: str) -> str | None:
+        """Return the value that a line printed for a key."""
+        return dict(text.partition(":")[::2] for text in self.printed[line]).get(key)
+
+
+def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
+    """Describe each statement that isn't true of the run."""
+    for statement in dict.fromkeys(filter(lambda one: isinstance(one, str), statements)):
+        yield from _false_claims(run, statement)
+    for statement in statements:
+        match statement:
+            case Output(lines) if lines != run.stdout:
+                yield "the output is not the program's"
+            case Quote(line, answer, is_claimed=True) if not _are_same(answer, run.printed[line]):
+                yield f"line {line} is quoted as {answer}, but printed {run.printed[line]}"
+            case Quote(line, answer) if not all(any(_is_same(one, text) for text in run.stdout) for one in answer):
+                yield f"the closest match for line {line}, {answer}, is not in the output"
+
+
+def blamed_lines(statements: list[Statement]) -> set[int]:
+    """Return the script lines that are named as a fault, without alternatives."""
+    lines = {one.line for one in statements if isinstance(one, Quote) and one.is_blamed}
+    text = " ".join(one for one in statements if isinstance(one, str))
+    return lines | {int(line) for line in re.findall(_RERUN, text)}
+
+
+def _is_same(quoted: str, text: str | None) -> bool:
+    """Compare a text with a quotation, which may be shortened."""
+    start, *rest = re.split(r"\.\.\.|…", quoted)
+    return text is not None and (text.startswith(start) if rest else text == quoted)
+
+
+def _are_same(quoted: list[str], lines: list[str]) -> bool:
+    return _is_same("\n".join(quoted), "\n".join(lines))
+
+
+def _false_claims(run: Run, text: str) -> Iterator[str]:
+    unread = [*text]
+    for pattern, is_true in _CLAIMS:
+        for match in re.finditer(pattern, text):
+            unread[match.start() : match.end()] = " " * len(match[0])
+            if not is_true(run, *map(_as_argument, match.groups())):
+                yield f"false: {match[0]}"
+    if re.search(r"(?i)\blines? \d|violat|\bsignal \d|\bstatus \d", "".join(unread)):
+        yield f"unknown claim: {text}"
+
+
+def _as_argument(group: str | None) -> str | int | None:
+    return int(group) if group and re.fullmatch(r"[1-9]\d*", group) else group
+
+
+# -- the claims ---------------------------------------------------------------------------------------------
+
+
+def _also_printed(run: Run, line: int, quotes: str) -> bool:
+    quoted = re.findall(r"'(.*?)'", quotes)
+    is_faulty = line in run.misprinted | run.wrong
+    return is_faulty and _are_same(quoted, run.printed[line][: len(quoted)])
+
+
+def _lists_the_fault(run: Run, alternatives: str) -> bool:
+    """Check a list of faults, of which one is said to be the only one."""
+    lines = {int(line) for line in re.findall(r"answer to line (\d+)", alternatives)}
+    texts = {run.stdout[int(number) - 1] for number in re.findall(r"output line (\d+)", alternatives)}
+    faulty_texts = {text for line in run.faulty for text in run.printed[line]}
+    return bool(lines & run.short or texts & faulty_texts or "one of" in alternatives)
+
+
+def _would_be_right(run: Run, answers: str, line: int) -> bool:
+    is_first_fault = not run.has_fault_by(line - 1, run.faulty)
+    is_listed = any(_is_same(answer, run.right[line][0]) for answer in answers.split(" or "))
+    return is_listed or not is_first_fault or "one of" in answers
+
+
+def _got(run: Run, client: object, key: object, value: object, line: int) -> bool:
+    return run.script[line] == f"get {client} {key}" and _is_same(str(value), run.value(line, str(key)))
+
+
+def _had(run: Run, server: object, key: object, value: object, line: int) -> bool:
+    shown = run.value(line, str(key))
+    is_quoted = shown is None if value is None else _is_same(str(value), shown)
+    return run.script[line] == f"printStore {server}" and is_quoted
+
+
+def _has_wrong(run: Run, lines: object) -> bool:
+    return any(int(line) in run.wrong for line in re.findall(r"\d+", str(lines)))
+
+
+def _is_a(name: str) -> Callable[[Run, int], bool]:
+    return lambda run, line: run.script[line].startswith(name)
+
+
+def _diagram_shows(run: Run, line: int, label: object) -> bool:
+    key = run.script[line].split()[2]
+    return _are_same([] if label == "no answer" else [f"{key}:{label}"], run.printed[line])
+
+
+_RERUN = r"With line (\d+) \([^)]*\) added as the last command, it "
+_NUMBERS = r"(\d+(?:(?:, | and | or line )\d+)*)"
+
+_CLAIMS: list[tuple[str, Callable[..., object]]] = [
+    # Citations
+    (r"(?<!utput )line (\d+) \((?!')([^)]*)\)", lambda run, line, text: _is_same(text, run.script.get(line))),
+    (r"[Oo]utput line (\d+) \('(.*?)'\)", lambda run, number, text: _is_same(text, run.stdout[number - 1])),
+    (
+        r"lient (\d+) wrote (\S+) = (\S+) in line (\d+)",
+        lambda run, c, k, v, n: _is_same(f"put {c} {k} {v}", run.script[n]),
+    ),
+    (r"(?:written|by client \d+) in line (\d+)", _is_a("put")),
+    (r"stabilize in line (\d+)", _is_a("stabilize")),
+    (r"broken in line (\d+)", _is_a("breakConnection")),
+    (r"kill in line (\d+)", _is_a("killServer")),
+    (r"during (\w+)[ \d]* in line (\d+)", lambda run, name, line: run.script[line].startswith(name)),
+    (r"after line (\d+) server", lambda run, line: line in run.script),
+    (r'File "[^"]*", line \d+', lambda run: run.culprit is not None),
+    # The end of the run
+    (r"killed by signal (\d+)", lambda run, number: run.status == -number),
+    (r"exited with status (\d+)", lambda run, status: run.status == status),
+    (r"\bCrash\b", lambda run: run.status),
+    (r"\bHang\b|the same error as in \S+|comes on stdin", lambda _: False),
+    # Reruns
+    (_RERUN + "crashed", lambda run, line: line == run.culprit),
+    (_RERUN + "printed nothing more", lambda run, line: line in run.short and not run.printed[line]),
+    (_RERUN + r"also printed (.*?)\.(?: [A-Z]|$)", _also_printed),
+    # The format
+    (r"Wrong output format", lambda run: run.misprinted or "Validity" in run.store.breaks),
+    (r"All answers are correct", lambda run: not run.wrong | run.short),
+    (r"Only the output format is wrong", lambda run: not run.wrong | run.short),
+    (r"At least (\d+) lines are missing", lambda run, count: run.count_faults() >= count),
+    (r"first missing answer is at or before line (\d+)", lambda run, line: run.has_fault_by(line, run.short)),
+    (r"the first is at or before line (\d+)", lambda run, line: run.has_fault_by(line, run.faulty)),
+    (
+        r"If only one line is wrong, it is (.*?)\.(?: |$)",
+        lambda run, s: run.count_faults() > 1 or _lists_the_fault(run, s),
+    ),
+    # Guarantees
+    (
+        rf"(?<!older value \()({GUARANTEE})(?: violated| is violated)?",
+        lambda run, name: run.wrong and name in run.store.breaks,
+    ),
+    (r"Contradictory answers|it violates a guarantee|One possible division violates", lambda run: run.wrong),
+    (
+        r"Either a guarantee is violated, or the only fault is (.*?)\.(?: |$)",
+        lambda run, faults: run.wrong or (run.count_faults() == 1 and _lists_the_fault(run, faults)),
+    ),
+    (rf"answers to lines {_NUMBERS} can't \w+ be right", _has_wrong),
+    (rf"if the answers? to lines? {_NUMBERS} (?:is|are) right|lines? {_NUMBERS} (?:impl|showed)", lambda *_: True),
+    (rf"If the answer to line {_NUMBERS} is ignored, the whole output is correct", lambda run, _: not run.misprinted),
+    (r"After the earlier answers, (.*?) would have been right in line (\d+)", _would_be_right),
+    # Answers
+    (r"lient (\d+) read (\S+) = (\S+) in line (\d+)", _got),
+    (
+        r"lient (\d+) got (\S+) for (\S+) in line (\d+)",
+        lambda run, client, value, key, n: _got(run, client, key, value, n),
+    ),
+    (r"lient (\d+) \w+ (\S+) = \S+ in line \d+, then (?:got|read the older|the older) (\S+) in line (\d+)", _got),
+    (r"erver (\d+) had (\S+) = (\S+) in line (\d+)", _had),
+    (r"erver (\d+) had no (\S+) in line (\d+)", lambda run, server, key, line: _had(run, server, key, None, line)),
+    (r"^line (\d+) shows (.*)", _diagram_shows),
+]
+"""Each pattern has a function that gets the run and the pattern's groups, with numbers as integers."""

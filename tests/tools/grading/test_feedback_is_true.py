@@ -1,0 +1,185 @@
+"""Everything that a student is told about a planted bug is true, and ordinary bugs get their exact line.
+
+With --search, every program gets all ready-made tests, and --seeds random pairs of bugs are added.
+"""
+
+import json
+import py_compile
+import re
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from random import Random
+
+import pytest
+from submissions import planted
+from support import forking
+from support.feedback_oracle import GUARANTEE, Run, blamed_lines, false_statements
+from support.feedback_readers import Feedback, read_gradescope, read_json, read_page, read_search, read_terminal
+from support.grades import grade, hand_in
+from support.gradescope import gradescope
+
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
+
+READY_MADE = ROOT / "tools" / "grading" / "assignment" / "tests"
+SAMPLE = "02", "08", "14", "19", "49"
+CHECKS = "guarantees", "outputs"
+
+BUGS = {
+    "wrong answers": ["StaleReads", "OneHop", "IgnoresPartitions", "OneHop+SilentErrors", "StaleReads+LogsBreaks"],
+    "lost and extra lines": ["LosesFirstAnswer", "RepeatsEndOfStore", "StabilizePrintsStore", "DumpsStoreAtExit"],
+    "late lines": ["LosesLastLine", "ExitsTooEarly", "ClientsFlushAtExit", "EchoesPutsLate"],
+    "crashes": [
+        "SegfaultsOnKill+DividesByEmptyStore+BuffersOutput",
+        "AbortsAfterBreak",
+        "SilentErrors+RaisesAtExit",
+        "OneHop+RaisesOnBreak",
+    ],
+    "processes": ["SegfaultsOnKill+InShell", "RaisesOnBreak+IgnoresChild"],
+    "races": ["StaleReads+Gossips", "SometimesSilent", "SometimesTwice", "SometimesSegfaults"],
+}
+MORE_BUGS = ["CutsValues", "SilentErrors", "EchoesPuts", "RaisesOnBreak+BuffersOutput", "EchoesPuts+SilentErrors"]
+
+
+@pytest.fixture
+def numbers(pytestconfig: pytest.Config) -> tuple[str, ...]:
+    """The numbers of the ready-made tests to use."""
+    return ("",) if pytestconfig.getoption("search") else SAMPLE
+
+
+def write_suite(folder: Path, numbers: Iterable[str], check: str, settings: str = "") -> Path:
+    suite = hand_in(folder / "suite", {"tests.toml": f'[defaults]\ncheck = "{check}"\ntimeout = 60\n{settings}'})
+    for number in numbers:
+        for script in READY_MADE.glob(f"{number}*.txt"):
+            shutil.copy(script, suite)
+    return suite
+
+
+def write_program(folder: Path, bugs: str, seen_folder: str = "") -> Path:
+    master = f"import planted\nplanted.main({bugs!r}, {seen_folder!r})\n"
+    program = hand_in(folder / "programs" / bugs, {"master.py": master}, executable=False)
+    py_compile.compile(planted.__file__, str(program / "planted.pyc"))  # Compiling would take a third of each run.
+    return program
+
+
+def faults_of(bugs: str, scripts: Path, media: Mapping[str, Feedback]) -> Iterator[str]:
+    """Describe what is false or missing in the feedback of each medium. Its first test is the first that failed."""
+    for medium, feedback in media.items():
+        assert feedback, f"{bugs} failed no test"
+        for name, statements in feedback.items():
+            run = Run(bugs, scripts / f"{name.removesuffix('.txt')}.txt")
+            faults = [*false_statements(run, statements)]
+            if run.store.is_ordinary and name == next(iter(feedback)) and not blamed_lines(statements) & run.faulty:
+                faults.append("no faulty line is named")
+            yield from (f"{bugs}, {name}, {medium}: {fault[:300]}" for fault in dict.fromkeys(faults))
+
+
+def graded(suite: Path, programs: list[Path], *options: str) -> dict[str, dict[str, Feedback]]:
+    """Run `grade`, and return the feedback by program and medium."""
+    pages, results = suite.parent / "pages", suite.parent / "results.json"
+    outputs = "--feedback", pages, "--json", results
+    done = grade(suite, "--submissions", *programs, "--python", sys.executable, *outputs, *options)
+    assert done.returncode == 0, done.stderr
+    terminal, media = read_terminal(done.stdout), {}
+    for submission in json.loads(results.read_text("utf-8"))["submissions"]:
+        name = submission["name"]
+        page = read_page((pages / f"{name}.html").read_text("utf-8"))
+        media[name] = {"page": page, "terminal": terminal[name], "JSON": read_json(submission)}
+        assert page.keys() == terminal[name].keys() == media[name]["JSON"].keys()
+    assert len(media) == len(programs)
+    return media
+
+
+def check_grade(suite: Path, programs: list[Path], *options: str) -> dict[str, dict[str, Feedback]]:
+    media = graded(suite, programs, *options)
+    assert_none(fault for bugs in media for fault in faults_of(bugs, suite, media[bugs]))
+    return media
+
+
+def assert_none(faults: Iterable[str]) -> None:
+    if found := [*faults]:
+        pytest.fail("\n".join([f"{len(found)} faults:", *found]), pytrace=False)
+
+
+def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
+    check_grade(write_suite(tmp_path, ["04"], "guarantees"), [write_program(tmp_path, "LosesLastLine")])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("check", CHECKS)
+@pytest.mark.parametrize("group", BUGS)
+def test_grade(tmp_path: Path, numbers: tuple[str, ...], group: str, check: str) -> None:
+    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS[group]])
+    for bugs in media.keys() & {"StaleReads", "OneHop"}:
+        for name, statements in media[bugs]["page"].items():
+            text = " ".join(map(str, statements))
+            keeps_finding = re.search(GUARANTEE, text) if check == "guarantees" else "closest match" not in text
+            assert keeps_finding, f"{bugs} has lost its finding in {name}"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("check", CHECKS)
+def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, numbers: tuple[str, ...], check: str) -> None:
+    if not pytestconfig.getoption("search"):
+        pytest.skip("needs --search")
+    singles = sorted({bug for group in [*BUGS.values(), MORE_BUGS] for bugs in group for bug in bugs.split("+")})
+    pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
+    check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in {*MORE_BUGS, *pairs}])
+
+
+@pytest.mark.long
+def test_one_line_at_a_time(tmp_path: Path) -> None:
+    suite = write_suite(tmp_path, ["04", "14"], "guarantees", "per_line = 0.001\n")
+    check_grade(suite, [write_program(tmp_path, bugs) for bugs in ("EchoesPuts", "ExitsTooEarly")])
+
+
+@pytest.mark.long
+def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...]) -> None:
+    """Without namespaces, a program can remember the scripts that it has seen."""
+    seen = str(hand_in(tmp_path / "seen", {}))
+    programs = [write_program(tmp_path, bugs, seen) for bugs in ("SometimesSilent", "SometimesSegfaults")]
+    check_grade(write_suite(tmp_path, numbers, "guarantees"), programs, "--no-namespaces")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("bugs", "check"),
+    [
+        ("LosesLastLine", "guarantees"),
+        ("OneHop+SilentErrors", "outputs"),
+        ("SegfaultsOnKill+BuffersOutput", "guarantees"),
+    ],
+)
+def test_autograder(numbers: tuple[str, ...], bugs: str, check: str) -> None:
+    with tempfile.TemporaryDirectory(dir="/tmp") as name:  # Another user can't reach pytest's folder.
+        folder = Path(name)
+        folder.chmod(0o755)
+        suite = write_suite(folder, numbers, check)
+        results = gradescope(suite, write_program(folder, bugs))
+        assert_none(faults_of(bugs, suite, {"Gradescope": read_gradescope(results)}))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("bugs", "options"),
+    [("StaleReads", []), ("ClientsFlushAtExit", []), ("AbortsAfterBreak", []), ("StabilizePrintsStore", ["--strict"])],
+)
+def test_search(
+    tmp_path: Path, pytestconfig: pytest.Config, numbers: tuple[str, ...], bugs: str, options: list[str]
+) -> None:
+    suite, program = write_suite(tmp_path, numbers, "guarantees"), write_program(tmp_path, bugs)
+    shrink_seconds = 600 if pytestconfig.getoption("search") else 0
+    argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests", suite, "--python", sys.executable, *options]
+    argv += ["--scripts=0", f"--shrink-time={shrink_seconds}"]
+    done = forking.run(argv, cwd=program, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=False)
+    assert done.returncode == 1, done
+    terminal, saved = read_search(done.stdout), program / "failures"
+    assert terminal.keys() == {path.name for path in saved.glob("*.txt")}
+    pages = {}
+    for name in terminal:
+        (pages[name],) = read_page((saved / name).with_suffix(".html").read_text("utf-8")).values()
+    assert_none(faults_of(bugs, saved, {"page": pages, "terminal": terminal}))
