@@ -19,7 +19,8 @@ if the machine's speed changed or other programs were busy.
 
 --release runs the same scripts in both checkouts, with gossip off. It compares the CPU time of all processes: the
 median ratio of 15 pairs of runs, or of 3 pairs if a run takes 6 s or more. For memory, it runs one pair, and adds up
-the peak resident sizes of the master, the servers and the clients, so a shared page counts several times.
+the peak resident sizes of the master, the servers and the clients, so a shared page counts several times. The
+workload buggy-class grades six programs with the ready-made assignment instead, in 3 pairs of runs.
 """
 
 import os

@@ -2,6 +2,7 @@
 
 import resource
 import subprocess
+import tempfile
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import batched
@@ -10,6 +11,7 @@ from typing import NamedTuple
 
 from base.system import process_table
 from scripts.dev.batch_benchmarks import INTERLEAVED, describe_interleaved, interleaved_script
+from scripts.dev.buggy_class import STUDENTS, grading_command, write_class
 from scripts.dev.driver import ROOT
 from scripts.dev.measure import MASTER, Row, alternate, cluster, prints, puts, restart_script, timed_master
 from scripts.dev.scale_benchmarks import has_memory_for_1000_servers
@@ -20,6 +22,7 @@ SHORT_RUN_SECONDS = 6.0
 """Runs with less CPU time are repeated more often, because a moment of load can change one by a third."""
 
 MEMORY_PER_KEY = "memory-per-key"
+BUGGY_CLASS = "buggy-class"
 
 GOAL = 1.05
 """The largest ratio to the other release that counts as no slowdown."""
@@ -41,13 +44,15 @@ def compare_release(checkout: Path, names: Sequence[str] = ()) -> Iterator[Row]:
         if name == MEMORY_PER_KEY:
             ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
             yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", GOAL)
+        elif name == BUGGY_CLASS:
+            yield _compare_grading(checkout)
         else:
             yield from _compare(known[name], checkout)
 
 
 def comparison_names() -> list[str]:
     """List the names that `compare_release` accepts."""
-    return [*workloads(), MEMORY_PER_KEY]
+    return [*workloads(), MEMORY_PER_KEY, BUGGY_CLASS]
 
 
 def _compare(workload: Workload, checkout: Path) -> Iterator[Row]:
@@ -60,6 +65,22 @@ def _compare(workload: Workload, checkout: Path) -> Iterator[Row]:
         ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), 1)
         name = f"peak memory of {workload.description}"
         yield Row(name, f"{ours:.1f} MB", f"{theirs:.1f} MB", ratio, "×", GOAL)
+
+
+def _compare_grading(checkout: Path) -> Row:
+    """Grade one class in both checkouts. It gets the other's assignment, which both can read."""
+    with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as name:
+        folder = Path(name)
+        write_class(folder, checkout)
+        measure = partial(_grading_seconds, folder)
+        ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), 3)
+    description = f"CPU time of grading {len(STUDENTS)} programs, all but one with a bug"
+    return Row(description, f"{ours:.1f} s", f"{theirs:.1f} s", ratio, "×", GOAL)
+
+
+def _grading_seconds(folder: Path, checkout: Path) -> float:
+    with tempfile.TemporaryDirectory(dir=folder) as results:
+        return _total_cpu_seconds(grading_command(folder, checkout, Path(results, "pages")), "")
 
 
 def compare_large_runs(checkout: Path) -> Iterator[Row]:
@@ -172,10 +193,14 @@ def _master(checkout: Path) -> list[str]:
 
 def _cpu_seconds(script: str, options: tuple[str, ...], checkout: Path) -> float:
     """Return the CPU time of all processes of a run. Gossip is off, or its share would depend on the wall clock."""
-    command = [*_master(checkout), "--gossip-interval=0", *options]
+    return _total_cpu_seconds([*_master(checkout), "--gossip-interval=0", *options], script)
+
+
+def _total_cpu_seconds(command: Sequence[str | Path], stdin: str) -> float:
+    """Run a command, and return the CPU time of all its processes."""
     become_subreaper()  # CPU time counts only for processes that are waited for, and a slow exit leaves orphans
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    subprocess.run(command, input=script.encode(), stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(command, input=stdin.encode(), stdout=subprocess.DEVNULL, check=True)
     while has_children(wait=True):
         pass
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
