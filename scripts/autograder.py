@@ -3,8 +3,8 @@
 
     scripts/autograder.py tests/ -o autograder.zip
 
-The allowed outputs are computed now, so on Gradescope the zip file needs only Python 3.14, which its setup.sh installs
-if necessary. docs/gradescope.md describes how to use it.
+The allowed outputs are computed now, so on Gradescope the zip file needs only Python 3.14 or later. If the image has
+none, its setup.sh installs one, preferably 3.15. docs/gradescope.md describes how to use it.
 """
 
 import os
