@@ -87,7 +87,8 @@ def blamed_lines(statements: list[Statement]) -> set[int]:
     """Return the script lines that are named as a fault, without alternatives."""
     lines = {one.line for one in statements if isinstance(one, Quote) and one.is_blamed}
     text = " ".join(one for one in statements if isinstance(one, str))
-    return lines | {int(line) for line in re.findall(_RERUN, text)}
+    only_suspects = re.findall(r"it is a missing answer to line (\d+) \([^)]*\)\.", text)
+    return lines | {int(line) for line in (*re.findall(_RERUN, text), *only_suspects)}
 
 
 def _is_same(quoted: str, text: str | None) -> bool:
@@ -148,6 +149,10 @@ def _had(run: Run, server: object, key: object, value: object, line: int) -> boo
     return run.script[line] == f"printStore {server}" and is_quoted
 
 
+def _printed(run: Run, line: int, answer: str) -> bool:
+    return _is_same(answer, ", ".join(run.printed[line]) or "(nothing)")
+
+
 def _has_wrong(run: Run, lines: object) -> bool:
     return any(int(line) in run.wrong for line in re.findall(r"\d+", str(lines)))
 
@@ -169,7 +174,7 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     (r"(?<!utput )line (\d+) \((?!')([^)]*)\)", lambda run, line, text: _is_same(text, run.script.get(line))),
     (r"[Oo]utput line (\d+) \('(.*?)'\)", lambda run, number, text: _is_same(text, run.stdout[number - 1])),
     (
-        r"lient (\d+) wrote (\S+) = (\S+) in line (\d+)",
+        r"[Cc]lient (\d+) wrote (\S+) = (\S+) in line (\d+)",
         lambda run, c, k, v, n: _is_same(f"put {c} {k} {v}", run.script[n]),
     ),
     (r"(?:written|by client \d+) in line (\d+)", _is_a("put")),
@@ -214,14 +219,16 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     (rf"If the answer to line {_NUMBERS} is ignored, the whole output is correct", lambda run, _: not run.misprinted),
     (r"After the earlier answers, (.*?) would have been right in line (\d+)", _would_be_right),
     # Answers
-    (r"lient (\d+) read (\S+) = (\S+) in line (\d+)", _got),
+    (r"[Cc]lient (\d+) read (\S+) = (\S+) in line (\d+)", _got),
     (
-        r"lient (\d+) got (\S+) for (\S+) in line (\d+)",
+        r"[Cc]lient (\d+) got (\S+) for (\S+) in line (\d+)",
         lambda run, client, value, key, n: _got(run, client, key, value, n),
     ),
-    (r"lient (\d+) \w+ (\S+) = \S+ in line \d+, then (?:got|read the older|the older) (\S+) in line (\d+)", _got),
-    (r"erver (\d+) had (\S+) = (\S+) in line (\d+)", _had),
-    (r"erver (\d+) had no (\S+) in line (\d+)", lambda run, server, key, line: _had(run, server, key, None, line)),
+    (r"[Cc]lient (\d+) \w+ (\S+) = \S+ in line \d+, then (?:got|read the older|the older) (\S+) in line (\d+)", _got),
+    (r"[Ss]erver (\d+) had (\S+) = (\S+) in line (\d+)", _had),
+    (r"[Ss]erver (\d+) had no (\S+) in line (\d+)", lambda run, server, key, line: _had(run, server, key, None, line)),
+    (r"Line (\d+) printed (.*?) instead of", _printed),
+    (r"The closest match for line (\d+) is", lambda run, line: line in run.script),
     (r"^line (\d+) shows (.*)", _diagram_shows),
 ]
 """Each pattern has a function that gets the run and the pattern's groups, with numbers as integers."""

@@ -1,6 +1,7 @@
 """Everything that a student is told about a planted bug is true, and ordinary bugs get their exact line.
 
-With --search, every program gets all ready-made tests, and --seeds random pairs of bugs are added.
+With --search, `grade` uses all ready-made tests, `test` shrinks its failures, and --seeds random pairs of bugs are
+tried too.
 """
 
 import json
@@ -29,20 +30,15 @@ READY_MADE = ROOT / "tools" / "grading" / "assignment" / "tests"
 SAMPLE = "02", "08", "14", "19", "49"
 CHECKS = "guarantees", "outputs"
 
-BUGS = {
-    "wrong answers": ["StaleReads", "OneHop", "IgnoresPartitions", "OneHop+SilentErrors", "StaleReads+LogsBreaks"],
-    "lost and extra lines": ["LosesFirstAnswer", "RepeatsEndOfStore", "StabilizePrintsStore", "DumpsStoreAtExit"],
-    "late lines": ["LosesLastLine", "ExitsTooEarly", "ClientsFlushAtExit", "EchoesPutsLate"],
-    "crashes": [
-        "SegfaultsOnKill+DividesByEmptyStore+BuffersOutput",
-        "AbortsAfterBreak",
-        "SilentErrors+RaisesAtExit",
-        "OneHop+RaisesOnBreak",
-    ],
-    "processes": ["SegfaultsOnKill+InShell", "RaisesOnBreak+IgnoresChild"],
-    "races": ["StaleReads+Gossips", "SometimesSilent", "SometimesTwice", "SometimesSegfaults"],
-}
-MORE_BUGS = ["CutsValues", "SilentErrors", "EchoesPuts", "RaisesOnBreak+BuffersOutput", "EchoesPuts+SilentErrors"]
+BUGS = (
+    *("StaleReads", "OneHop", "IgnoresPartitions", "OneHop+SilentErrors", "StaleReads+LogsBreaks"),
+    *("LosesFirstAnswer", "RepeatsEndOfStore", "StabilizePrintsStore", "DumpsStoreAtExit"),
+    *("LosesLastLine", "ExitsTooEarly", "ClientsFlushAtExit", "EchoesPutsLate"),
+    *("SegfaultsOnKill+DividesByEmptyStore+BuffersOutput", "AbortsAfterBreak", "SilentErrors+RaisesAtExit"),
+    *("OneHop+RaisesOnBreak", "SegfaultsOnKill+InShell", "RaisesOnBreak+IgnoresChild"),
+    *("StaleReads+Gossips", "SometimesSilent", "SometimesTwice"),
+)
+MORE_BUGS = "CutsValues", "SilentErrors", "EchoesPuts", "RaisesOnBreak+BuffersOutput", "EchoesPuts+SilentErrors"
 
 
 @pytest.fixture
@@ -111,10 +107,9 @@ def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
-@pytest.mark.parametrize("group", BUGS)
-def test_grade(tmp_path: Path, numbers: tuple[str, ...], group: str, check: str) -> None:
-    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS[group]])
-    for bugs in media.keys() & {"StaleReads", "OneHop"}:
+def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
+    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS])
+    for bugs in ("StaleReads", "OneHop"):
         for name, statements in media[bugs]["page"].items():
             text = " ".join(map(str, statements))
             keeps_finding = re.search(GUARANTEE, text) if check == "guarantees" else "closest match" not in text
@@ -123,12 +118,15 @@ def test_grade(tmp_path: Path, numbers: tuple[str, ...], group: str, check: str)
 
 @pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
-def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, numbers: tuple[str, ...], check: str) -> None:
+def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -> None:
     if not pytestconfig.getoption("search"):
         pytest.skip("needs --search")
-    singles = sorted({bug for group in [*BUGS.values(), MORE_BUGS] for bugs in group for bug in bugs.split("+")})
+    singles = sorted({bug for bugs in (*BUGS, *MORE_BUGS) for bug in bugs.split("+")})
     pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
-    check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in {*MORE_BUGS, *pairs}])
+    suite = write_suite(tmp_path, [*SAMPLE, "26"], check)
+    media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted({*MORE_BUGS, *pairs})])
+    failing = [bugs for bugs in media if media[bugs]["page"]]  # Some pairs are harmless.
+    assert_none(fault for bugs in failing for fault in faults_of(bugs, suite, media[bugs]))
 
 
 @pytest.mark.long
@@ -139,26 +137,22 @@ def test_one_line_at_a_time(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...]) -> None:
-    """Without namespaces, a program can remember the scripts that it has seen."""
+    """Without namespaces, a program can remember the scripts that it has seen.
+
+    A random crash needs that. If it depended on the script alone, adding a last line would really cause it every time.
+    """
     seen = str(hand_in(tmp_path / "seen", {}))
     programs = [write_program(tmp_path, bugs, seen) for bugs in ("SometimesSilent", "SometimesSegfaults")]
     check_grade(write_suite(tmp_path, numbers, "guarantees"), programs, "--no-namespaces")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    ("bugs", "check"),
-    [
-        ("LosesLastLine", "guarantees"),
-        ("OneHop+SilentErrors", "outputs"),
-        ("SegfaultsOnKill+BuffersOutput", "guarantees"),
-    ],
-)
-def test_autograder(numbers: tuple[str, ...], bugs: str, check: str) -> None:
+@pytest.mark.parametrize(("bugs", "check"), [("ExitsTooEarly", "guarantees"), ("OneHop+SilentErrors", "outputs")])
+def test_autograder(bugs: str, check: str) -> None:
     with tempfile.TemporaryDirectory(dir="/tmp") as name:  # Another user can't reach pytest's folder.
         folder = Path(name)
         folder.chmod(0o755)
-        suite = write_suite(folder, numbers, check)
+        suite = write_suite(folder, ["08", "19"], check)
         results = gradescope(suite, write_program(folder, bugs))
         assert_none(faults_of(bugs, suite, {"Gradescope": read_gradescope(results)}))
 
@@ -168,10 +162,8 @@ def test_autograder(numbers: tuple[str, ...], bugs: str, check: str) -> None:
     ("bugs", "options"),
     [("StaleReads", []), ("ClientsFlushAtExit", []), ("AbortsAfterBreak", []), ("StabilizePrintsStore", ["--strict"])],
 )
-def test_search(
-    tmp_path: Path, pytestconfig: pytest.Config, numbers: tuple[str, ...], bugs: str, options: list[str]
-) -> None:
-    suite, program = write_suite(tmp_path, numbers, "guarantees"), write_program(tmp_path, bugs)
+def test_search(tmp_path: Path, pytestconfig: pytest.Config, bugs: str, options: list[str]) -> None:
+    suite, program = write_suite(tmp_path, ["14", "19"], "guarantees"), write_program(tmp_path, bugs)
     shrink_seconds = 600 if pytestconfig.getoption("search") else 0
     argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests", suite, "--python", sys.executable, *options]
     argv += ["--scripts=0", f"--shrink-time={shrink_seconds}"]
