@@ -10,18 +10,19 @@ from bisect import insort
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
+from pathlib import Path
 
 from base.system.display import printable
-from tools.grading.bug_search.descriptions import STDIN_HINT
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
+from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
 from tools.grading.execution.reruns import RERUN_SECONDS
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
+from tools.grading.judging.crashes import describe_ending, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -107,6 +108,8 @@ class BugSearch:
             trials = [self._adopt_pattern(trial, "script") for trial in trials]
             if kinds := [kind for trial in trials for kind in trial.kinds]:
                 self._add_failure(_tally(trials, kinds[0]), "script")
+            elif not self._runner.pattern:  # Otherwise it may have passed only in the adopted format.
+                self._report.add_pass(Path(case.name))
 
     def _run_batch(self, cases: Sequence[Case], source: Source) -> float:
         """Run scripts in parallel, and then record them in their own order. Return how long they ran."""
@@ -176,7 +179,7 @@ class BugSearch:
         if (is_trivial and refused) or _has_failed(self._run_alone([])):
             notes = describe_ending(run, answers_missing=True)
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
-            hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
+            hints = [STDIN_HINT] if needs_stdin_hint(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 
