@@ -4,6 +4,7 @@ import re
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice, pairwise
 from typing import NamedTuple
 
@@ -286,6 +287,8 @@ def _differences(
     wrong = [(number, row) for number, row in rows if _score(row[1], row[2], free) < max(1, len(row[2]))]
     if explain and wrong:
         case = explain(case)
+    if wrong and case.reasons:
+        case = replace(case, reasons=_reasons_that_hold(case, {number for number, _ in wrong}))
     for number, (question, got, correct, (unmatched, more_unmatched)) in wrong:
         alternatives = case.allowed.alternatives(nearest, number)
         expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
@@ -295,6 +298,26 @@ def _differences(
         shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
         omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
         yield Difference(question.line, to_text(question.text), *shown, *omitted)
+
+
+def _reasons_that_hold(case: Case, wrong: set[int]) -> dict[int, dict[bytes, tuple[str, ...]]]:
+    """Return the reasons for the *wrong* questions, without those that rely on what Daadkvs read in another get.
+
+    The program may have read something else there, if that answer is wrong too or if several are right.
+    """
+    uncertain = {
+        question.line
+        for number, question in enumerate(case.questions)
+        if question.key and (number in wrong or len(case.allowed.lines[number].get(question.key, ())) > 1)
+    }
+    holding: dict[int, dict[bytes, tuple[str, ...]]] = {}
+    for line in (case.questions[number].line for number in wrong):
+        holding[line] = {}
+        for key, sentences in case.reasons.get(line, {}).items():
+            cited = {int(number) for number in re.findall(r"in line (\d+)", " ".join(sentences))} - {line}
+            if cited.isdisjoint(uncertain):
+                holding[line][key] = sentences
+    return holding
 
 
 def _may_be_lost(case: Case, difference: Difference, interrupted: int | None) -> bool:

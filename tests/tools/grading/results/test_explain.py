@@ -133,3 +133,12 @@ def test_run_that_fails_in_a_valid_line_explains_nothing() -> None:
 @pytest.mark.long
 def test_intended_error_keeps_the_explanations() -> None:
     assert explain(make_case(b"joinServer 0\nkillServer 3\njoinClient 5 0\nput 5 a b\nget 5 a", errors=True)).reasons[5]
+
+
+@pytest.mark.long
+def test_reason_cites_no_read_that_the_program_did_not_make() -> None:
+    script = SERVERS + "breakConnection 0 1\njoinClient 7 0\nput 5 a b\nget 7 a\n"
+    case = explain(make_case(f"{script}createConnection 7 1\nbreakConnection 7 0\nget 7 a".encode()))
+    for first, is_cited in ((b"a:b", True), (b"a:ERR_KEY", False)):
+        last = mark(case, RunResult(first + b"\na:ERR_KEY\n", b"", "ended")).differences[-1]
+        assert (last.line, "read a = b in line 8" in str(last.why)) == (11, is_cited)
