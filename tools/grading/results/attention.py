@@ -34,7 +34,9 @@ def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
 def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
     """Return the tests with a get, if the program has answered none of them."""
     asking = [test for test in tests if any(question.key is not None for question in test.case.questions)]
-    return [] if any(test.has_answers for test in asking) else asking
+    if any(test.has_answers for test in asking):
+        return []
+    return asking
 
 
 def _with_error(text: str, marks: Sequence[Mark]) -> str:
@@ -66,27 +68,35 @@ def _has_right_answer(test: CaseResult) -> bool:
 
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield what the teacher should check about a submission and its results, each as a clause."""
-    marks = [mark for test in tests for mark in test.marks]
-    cause = next((mark.environment_cause for mark in marks if mark.environment_cause), "")
-    if silent := _tests_without_answers(tests):
-        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
-    else:
-        reason = doubt(submission, tests)
-    yield from filter(None, [reason, _check_guess(submission) if silent and submission.guess else ""])
-    yield from (one for one in submission.doubts if one not in reason)
-    if cause not in reason:
-        yield f"the setup may be at fault. {cause}"
+    yield from _doubts_about_the_program(submission, tests)
     has_points = any(test.score for test in tests)
-    if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):
+    has_forked = any(mark.forked for test in tests for mark in test.marks)
+    if submission.rules.separate_processes and has_points and not has_forked:
         yield "it never started another process, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
         yield f"it failed {_names(starved)} while the machine was busy, so grade it again"
-    if misprinted := [test for test in tests if test.share < 1 and any(_has_only_wrong_format(m) for m in test.marks)]:
+    if misprinted := [test for test in tests if test.share < 1 and any(map(_has_only_wrong_format, test.marks))]:
         pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
         yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"
-    if faults := [(test, mark.sole_fault) for test in tests if (mark := test.shown).sole_fault]:
-        names = _names([test for test, _ in faults])
-        yield f"all answers were correct in {names}, but earned no points. {faults[0][1]}"
+    if unrewarded := [test for test in tests if test.shown.sole_fault]:
+        cause = unrewarded[0].shown.sole_fault
+        yield f"all answers were correct in {_names(unrewarded)}, but earned no points. {cause}"
+
+
+def _doubts_about_the_program(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
+    """Yield the signs that the wrong program ran, or that the machine kept it from working. None is repeated."""
+    silent = _tests_without_answers(tests)
+    reason = doubt(submission, tests)
+    if silent:  # The teacher may see the errors of hidden tests too.
+        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
+    if reason:
+        yield reason
+    if silent and submission.guess:
+        yield _check_guess(submission)
+    yield from (other for other in submission.doubts if other not in reason)
+    causes = [mark.environment_cause for test in tests for mark in test.marks if mark.environment_cause]
+    if causes and causes[0] not in reason:
+        yield f"the setup may be at fault. {causes[0]}"
 
 
 def _has_only_wrong_format(mark: Mark) -> bool:

@@ -27,8 +27,12 @@ _TIMEOUT_SECONDS = 60.0
 
 def explain(case: Case) -> Case:
     """Return the case with explanations of its answers, where possible. Blocks while a master runs the script."""
-    timeline = reference_timeline(case) if case.settings.check == "outputs" else None
-    return case if timeline is None else replace(case, reasons=_reasons(case, timeline))
+    if case.settings.check != "outputs":
+        return case
+    timeline = reference_timeline(case)
+    if timeline is None:
+        return case
+    return replace(case, reasons=_reasons(case, timeline))
 
 
 def reference_timeline(case: Case) -> RunTimeline | None:
@@ -85,7 +89,8 @@ def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iter
     if operation is None:
         return
     done = timeline.operations[operation]
-    if value == (done.data if done.outcome == "value" else done.outcome.encode()):
+    returned = done.data if done.outcome == "value" else done.outcome.encode()
+    if value == returned:
         # That the session allows any value doesn't explain this one.
         unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
         yield from (sentence for sentence in done.why if sentence not in (unconstrained, ALLOWED))
@@ -104,7 +109,8 @@ def _explain_store(
         if changed <= event and write is not None
     }
     current = held.get(name)
-    if not held or value != (current.data if current else None):
+    shown = current.data if current else None
+    if not held or value != shown:
         return
     if current:
         yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
@@ -133,6 +139,8 @@ def _why_missing(timeline: RunTimeline, event: int, name: str, write: TimelineWr
     """Finish a sentence with the reason for a missing write: a partition, or no stabilize."""
     holders = {one.server for one in write.arrivals if one.event <= event}
     partitions = next((parts for at, parts in reversed(timeline.partitions) if at <= event), [])
-    if any(name in {timeline.processes[one] for one in part} and holders & {*part} for part in partitions):
-        return ": stabilize had not run since"
+    for partition in partitions:
+        has_server = name in {timeline.processes[process] for process in partition}
+        if has_server and not holders.isdisjoint(partition):
+            return ": stabilize had not run since"
     return ", which was cut off from the servers that had it"

@@ -20,7 +20,7 @@ from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.judging.network import ScriptNetwork
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, limits_of_reruns, one_line, summary
-from tools.grading.results.scoring import SubmissionResult
+from tools.grading.results.scoring import CaseResult, SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
@@ -92,9 +92,25 @@ def _document(title: str, body: Iterable[str]) -> str:
 
 
 def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
+    yield from _introduction(result)
+    shown = [test for test in result.cases if not test.is_hidden]
+    if shown:
+        yield from _table_of_tests(shown)
+    if hidden := [test for test in result.cases if test.is_hidden]:
+        yield f"<p>{hidden_subtotal(hidden)}</p>"
+    yield from _limits_of_reruns([test.shown for test in shown])
+    for test in shown:
+        if not test.passed:
+            yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
+            yield from _test(test.case, test.shown.for_student(), timeline_of)
+
+
+def _introduction(result: SubmissionResult) -> Iterator[str]:
+    """Say whose work this is, what was adjusted to run it, and why it has no mark, if so."""
     identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
-    messages = (identity or result.qualifier, *result.notes)
-    yield from (f"<p>{_text(message)}</p>" for message in messages if message and message not in result.advice)
+    for message in (identity or result.qualifier, *result.notes):
+        if message and message not in result.advice:
+            yield f"<p>{_text(message)}</p>"
     if result.problem in result.advice:
         yield "<p>Your work could not be graded automatically. Your teacher has the details.</p>"
     elif result.problem:
@@ -102,23 +118,17 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
     if result.problem and result.built:
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"
-    shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
-    if shown:
-        yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
-        for test in shown:
-            name = _text(test.case.name)
-            name = name if test.passed else f'<a href="#test-{test.number}">{name}</a>'
-            points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
-            mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
-            yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
-        yield "</table>"
-    if hidden := [test for test in result.cases if test.case.settings.visibility == "hidden"]:
-        yield f"<p>{hidden_subtotal(hidden)}</p>"
-    yield from _limits_of_reruns([test.shown for test in shown])
-    for test in shown:
+
+
+def _table_of_tests(tests: Sequence[CaseResult]) -> Iterator[str]:
+    yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
+    for test in tests:
+        name, symbol = _text(test.case.name), '<span class="ok">✓</span>'
         if not test.passed:
-            yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
-            yield from _test(test.case, test.shown.for_student(), timeline_of)
+            name, symbol = f'<a href="#test-{test.number}">{name}</a>', '<span class="no">✗</span>'
+        points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
+        yield f"<tr><td>{name}</td><td>{points}</td><td>{symbol} {_text(summary(test))}</td></tr>"
+    yield "</table>"
 
 
 def _limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
@@ -130,21 +140,29 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     if is_long(case):
         yield from _long_test(case, mark)
         return
-    name, wrong = _text(case.name), mark.differences
     yield from _notes(mark.notes)
     yield from _explain_closest_match(mark)
-    yield from _differences(wrong, mark)
-    is_certain = wrong and not mark.is_closest_match
-    if is_certain and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
-        yield "<h3>The run</h3>"
-        marked = "the wrong ones" if len(wrong) == 1 or not mark.violations else "those that can't all be right"
-        yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
-        yield "The messages and writes are those of one correct run; yours may differ."
-        yield "A client with several servers may ask any of them, so its requests are left out.</p>"
-        yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
-        yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
-        yield "</figure>"
+    yield from _differences(mark.differences, mark)
+    has_certain_answers = bool(mark.differences) and not mark.is_closest_match
+    if has_certain_answers and (timeline := timeline_of(case)) is not None:
+        yield from _diagram(case, mark, timeline)
     yield from _script_and_output(case, mark)
+
+
+def _diagram(case: Case, mark: Mark, timeline: RunTimeline) -> Iterator[str]:
+    """Draw the program's answers into a run of Daadkvs. Yield nothing if that run fails the test."""
+    labels = _labels(timeline, mark.differences)
+    if not labels:
+        return
+    is_contradiction = bool(mark.violations) and len(mark.differences) > 1
+    marked = "those that can't all be right" if is_contradiction else "the wrong ones"
+    yield "<h3>The run</h3>"
+    yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
+    yield "The messages and writes are those of one correct run; yours may differ."
+    yield "A client with several servers may ask any of them, so its requests are left out.</p>"
+    yield f'<figure role="img" aria-label="The run of {_text(case.name)} as a diagram" tabindex="0">'
+    yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
+    yield "</figure>"
 
 
 def _long_test(case: Case, mark: Mark) -> Iterator[str]:
@@ -172,8 +190,11 @@ def _long_test(case: Case, mark: Mark) -> Iterator[str]:
 def _excerpt(case: Case, mark: Mark, at_fault: Container[int]) -> str:
     rows = []
     for line, answer in mark.excerpt:
-        row = f"{'>' if line in at_fault else ' '}{line:4}  {printable(case.commands[line].line)}"
-        rows.append(f"{row}  → {', '.join(answer.splitlines())}" if answer else row)
+        marker = ">" if line in at_fault else " "
+        row = f"{marker}{line:4}  {printable(case.commands[line].line)}"
+        if answer:
+            row += f"  → {', '.join(answer.splitlines())}"
+        rows.append(row)
     return "\n".join(rows)
 
 
@@ -245,7 +266,10 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
     for difference in differences:
         line = executed.get(difference.line)
         expected = [*map(from_text, difference.expected)]
-        if line is None or (expected and (line.output or NOTHING.encode()) not in expected):
+        if line is None:
+            return {}
+        own_answer = line.output or NOTHING.encode()
+        if expected and own_answer not in expected:
             return {}
         operation = timeline.events[line.event].operation
         if operation is None:
@@ -253,8 +277,12 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
             continue
         done = timeline.operations[operation]
         got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
-        instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
-        labels[line.event if done.event is None else done.event] = f"✗ {one_line(got)}{instead}"
+        label = f"✗ {one_line(got)}"
+        if expected:
+            right = done.value if done.outcome == "value" else done.outcome
+            label += f", not {right}"
+        event = line.event if done.event is None else done.event
+        labels[event] = label
     return labels
 
 
@@ -269,7 +297,10 @@ def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimel
             continue
         got = answers.get(done.line, "").removeprefix(f"{done.key}:")
         operations[number] = replace(done, outcome=got if from_text(got) in ERRORS else "value", why=[])
-        events[done.event] = replace(events[done.event], text=f"get {done.key}{got and ' → '}{one_line(got)}")
+        label = f"get {done.key}"
+        if got:
+            label += f" → {one_line(got)}"
+        events[done.event] = replace(events[done.event], text=label)
         for asked in done.asked:  # What the student's servers answered is unknown.
             events[asked.event] = replace(events[asked.event], kind="called")
     return replace(timeline, events=events, operations=operations)
@@ -283,14 +314,16 @@ def _without_choices(timeline: RunTimeline, case: Case) -> RunTimeline:
         if command.name in ("put", "get") and len(network.servers_of(command.ids[0])) > 1:
             free.add(line)
     hidden = {number for number, done in enumerate(timeline.operations) if done.line in free}
-    asked = {answer.event for number in hidden for answer in timeline.operations[number].asked}
-    events = [replace(event, kind="called") if at in asked else event for at, event in enumerate(timeline.events)]
-    is_server = [timeline.processes[event.process].startswith("server") for event in events]
-    messages = [
-        one
-        for one in timeline.messages
-        if hidden.isdisjoint(one.operations) or not (is_server[one.sent] or is_server[one.received])
-    ]
+    events = [*timeline.events]
+    for number in hidden:
+        for answer in timeline.operations[number].asked:
+            events[answer.event] = replace(events[answer.event], kind="called")
+    is_at_server = [timeline.processes[event.process].startswith("server") for event in events]
+    messages = []
+    for message in timeline.messages:
+        involves_server = is_at_server[message.sent] or is_at_server[message.received]
+        if hidden.isdisjoint(message.operations) or not involves_server:
+            messages.append(message)
     return replace(timeline, events=events, messages=messages)
 
 

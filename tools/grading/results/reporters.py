@@ -95,12 +95,14 @@ def limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
 def hidden_subtotal(hidden: Sequence[CaseResult]) -> str:
     """Add up the tests that a student may not see. The total and the other tests imply this sum anyway."""
     score, points = round(sum(item.score for item in hidden), 2), total_points([item.case for item in hidden])
-    subject = f"{len(hidden)} hidden test{'s count' if len(hidden) > 1 else ' counts'}"
+    subject = "1 hidden test counts" if len(hidden) == 1 else f"{len(hidden)} hidden tests count"
     return f"{subject} as well: {score:g} of {points:g} points."
 
 
 def _verdict(result: CaseResult) -> str:
-    return "ok" if result.passed else "part" if result.share > 0 else "no"
+    if result.passed:
+        return "ok"
+    return "part" if result.share > 0 else "no"
 
 
 def _points(result: CaseResult) -> str:
@@ -119,7 +121,9 @@ def summary(result: CaseResult) -> str:
     if not result.case.questions:
         return "no output was expected, but the run failed"
     answers = f"{mark.gained} of {mark.total} lines correct"
-    return answers if mark.differences or not mark.notes else f"{answers}, but the run has other problems"
+    if mark.notes and not mark.differences:
+        return f"{answers}, but the run has other problems"
+    return answers
 
 
 def failure_details(result: CaseResult) -> Iterator[str]:
@@ -129,11 +133,17 @@ def failure_details(result: CaseResult) -> Iterator[str]:
         yield one_line(note)
     wrong = [item for item in mark.differences if item.got != NOTHING]
     unanswered = [item for item in mark.differences if item.got == NOTHING]
+    answer_label = "closest" if mark.is_closest_match else "got"
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
-        yield from _describe(difference, "closest" if mark.is_closest_match else "got")
-    for more, what in ((len(wrong) - _MAX_DIFFERENCES, "a wrong answer"), (len(unanswered) - 1, "no matching answer")):
-        if more > 0:
-            yield f"{more} more line{'s have' if more > 1 else ' has'} {what}"
+        yield from _describe(difference, answer_label)
+    if len(wrong) > _MAX_DIFFERENCES:
+        yield f"{_more_lines_have(len(wrong) - _MAX_DIFFERENCES)} a wrong answer"
+    if len(unanswered) > 1:
+        yield f"{_more_lines_have(len(unanswered) - 1)} no matching answer"
+
+
+def _more_lines_have(number: int) -> str:
+    return "1 more line has" if number == 1 else f"{number} more lines have"
 
 
 def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
@@ -146,8 +156,12 @@ def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
 
 
 def _labelled(label: str, text: str) -> Iterator[str]:
-    for index, line in enumerate(text.split("\n") if text else ()):
-        yield f"    {'' if index else label:10}{one_line(line)}"
+    """Yield the lines of a text, with a label before the first. Yield nothing for an empty text."""
+    if not text:
+        return
+    for line in text.split("\n"):
+        yield f"    {label:10}{one_line(line)}"
+        label = ""
 
 
 # -- JSON ---------------------------------------------------------------------------------------------------
@@ -218,12 +232,24 @@ def csv_rows(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> list
         ["(points)", total_points(cases), *(case.settings.points for case in cases), ""],
     ]
     for title, result in with_titles(results):
-        scores: list[object] = [item.score for item in result.cases] or [0 if result.is_empty else ""] * len(cases)
-        problem = f"{result.remark} Problem: {result.problem}" if result.remark else result.problem
-        message = problem if result.problem else " ".join(result.notes)
         name = f"'{title}" if _is_converted(title) else _escape_formula(title)
-        rows.append([name, result.score if result.has_mark else "", *scores, _escape_formula(message)])
+        score = result.score if result.has_mark else ""
+        rows.append([name, score, *_test_scores(result, len(cases)), _escape_formula(_csv_message(result))])
     return [tuple(map(str, row)) for row in rows]
+
+
+def _test_scores(result: SubmissionResult, number_of_tests: int) -> list[object]:
+    if result.cases:
+        return [item.score for item in result.cases]
+    return [0 if result.is_empty else ""] * number_of_tests
+
+
+def _csv_message(result: SubmissionResult) -> str:
+    if not result.problem:
+        return " ".join(result.notes)
+    if result.remark:
+        return f"{result.remark} Problem: {result.problem}"
+    return result.problem
 
 
 def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
@@ -307,7 +333,8 @@ def _test_points(title: str, result: SubmissionResult, numbers: Iterator[int]) -
     if result.remark:
         yield f"# {title}: {result.outcome}. {result.remark}"
     if result.problem:
-        yield f"not ok {next(numbers)} - {title}: {'' if result.has_mark else 'no mark: '}{_escape_tap(result.problem)}"
+        subject = title if result.has_mark else f"{title}: no mark"
+        yield f"not ok {next(numbers)} - {subject}: {_escape_tap(result.problem)}"
     for item in result.cases:
         yield f"{'ok' if item.passed else 'not ok'} {next(numbers)} - {title}: {_escape_tap(item.case.name)}"
         yield from _diagnosis(item)
@@ -359,7 +386,8 @@ def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
                 parts.append(details)
                 free_bytes -= size
     if left_out:
-        parts.append(f"{left_out} explanation{'s are' if left_out > 1 else ' is'} left out: GitHub shows 1,024 KB.\n")
+        subject = "1 explanation is" if left_out == 1 else f"{left_out} explanations are"
+        parts.append(f"{subject} left out: GitHub shows 1,024 KB.\n")
     return "".join(parts)
 
 
@@ -367,7 +395,9 @@ def _head(result: SubmissionResult) -> Iterator[str]:
     yield f"## {_escape_markdown(result.title)}: {result.outcome}"
     yield ""
     for message in (*result.notes, result.problem):
-        yield from (_escape_markdown(message), "") if message else ()
+        if message:
+            yield _escape_markdown(message)
+            yield ""
     if not result.cases:
         return
     yield "| | test | points | |"

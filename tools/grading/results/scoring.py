@@ -123,19 +123,26 @@ class SubmissionResult:
     @property
     def score(self) -> float:
         """The points earned."""
-        return round(sum(case.score for case in self.cases), 4) if self.hand_mark is None else self.hand_mark
+        if self.hand_mark is not None:
+            return self.hand_mark
+        return round(sum(case.score for case in self.cases), 4)
 
     @property
     def remark(self) -> str:
         """A sentence about a mark that doesn't come from the tests of the latest work, or ""."""
-        by_hand = "" if self.hand_mark is None else "The mark was entered by hand."
-        kept = "The mark was kept from an earlier run, because the latest work could not be judged."
-        return f"{by_hand} {kept * self.is_kept}".strip()
+        sentences = []
+        if self.hand_mark is not None:
+            sentences.append("The mark was entered by hand.")
+        if self.is_kept:
+            sentences.append("The mark was kept from an earlier run, because the latest work could not be judged.")
+        return " ".join(sentences)
 
     @property
     def max_score(self) -> float:
         """The points available."""
-        return total_points([test.case for test in self.cases]) if self.cases else self.possible
+        if not self.cases:
+            return self.possible
+        return total_points([test.case for test in self.cases])
 
     @property
     def seconds(self) -> float:
@@ -146,8 +153,9 @@ class SubmissionResult:
         """Check whether the score is at least this part of the points, either as reported or before any rounding."""
         if self.score >= round(percent * self.max_score / 100, 8):  # without the error of floating point
             return True
+        is_from_tests = bool(self.cases) and self.hand_mark is None
         surplus = sum((test.share - percent / 100) * test.case.settings.points for test in self.cases)
-        return bool(self.cases) and self.hand_mark is None and round(surplus, 8) >= 0
+        return is_from_tests and round(surplus, 8) >= 0
 
 
 def total_points(cases: Sequence[Case]) -> float:
@@ -157,9 +165,16 @@ def total_points(cases: Sequence[Case]) -> float:
 
 def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequence[Case]) -> SubmissionResult:
     """Combine a submission with its results on all *cases*, or on none if it has a problem."""
-    details = submission.problem, submission.notes, submission.built, total_points(cases)
-    is_empty = bool(submission.problem) and submission.fault is Fault.EMPTY
-    return SubmissionResult(submission.name, tuple(tests), *details, is_empty=is_empty, advice=_advice_of(submission))
+    return SubmissionResult(
+        submission.name,
+        tuple(tests),
+        problem=submission.problem,
+        notes=submission.notes,
+        built=submission.built,
+        possible=total_points(cases),
+        is_empty=bool(submission.problem) and submission.fault is Fault.EMPTY,
+        advice=_advice_of(submission),
+    )
 
 
 def _advice_of(submission: Submission) -> tuple[str, ...]:
