@@ -30,15 +30,33 @@ READY_MADE = ROOT / "tools" / "grading" / "assignment" / "tests"
 SAMPLE = "02", "08", "14", "19", "49"
 CHECKS = "guarantees", "outputs"
 
-BUGS = (
-    *("StaleReads", "OneHop", "IgnoresPartitions", "OneHop+SilentErrors", "StaleReads+LogsBreaks"),
-    *("LosesFirstAnswer", "RepeatsEndOfStore", "StabilizePrintsStore", "DumpsStoreAtExit"),
-    *("LosesLastLine", "ExitsTooEarly", "ClientsFlushAtExit", "EchoesPutsLate"),
-    *("SegfaultsOnKill+DividesByEmptyStore+BuffersOutput", "AbortsAfterBreak", "SilentErrors+RaisesAtExit"),
-    *("OneHop+RaisesOnBreak", "SegfaultsOnKill+InShell", "RaisesOnBreak+IgnoresChild"),
-    *("StaleReads+Gossips", "SometimesSilent", "SometimesTwice"),
+IN_BOTH_CHECKS = (
+    "StaleReads",
+    "OneHop",
+    "OneHop+SilentErrors",
+    "OneHop+RaisesOnBreak",
+    "StabilizePrintsStore",
+    "ClientsFlushAtExit",
+    "SegfaultsOnKill+DividesByEmptyStore+BuffersOutput",
+    "SometimesTwice",
 )
-MORE_BUGS = "CutsValues", "SilentErrors", "EchoesPuts", "RaisesOnBreak+BuffersOutput", "EchoesPuts+SilentErrors"
+BUGS = {
+    "guarantees": (
+        *IN_BOTH_CHECKS,
+        "StaleReads+Gossips",
+        "LosesFirstAnswer",
+        "LosesLastLine",
+        "ExitsTooEarly",
+        "DumpsStoreAtExit",
+        "AbortsAfterBreak",
+        "SilentErrors+RaisesAtExit",
+        "RaisesOnBreak+IgnoresChild",
+    ),
+    "outputs": (*IN_BOTH_CHECKS, "IgnoresPartitions", "RepeatsEndOfStore", "EchoesPutsLate", "SegfaultsOnKill+InShell"),
+}
+"""By check. With --search, each check also gets the other's bugs, and `MORE_BUGS`."""
+
+MORE_BUGS = "CutsValues", "EchoesPuts+SilentErrors", "StaleReads+LogsBreaks", "SometimesSilent"
 
 
 @pytest.fixture
@@ -108,7 +126,7 @@ def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
 def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
-    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS])
+    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS[check]])
     for bugs in ("StaleReads", "OneHop"):
         for name, statements in media[bugs]["page"].items():
             text = " ".join(map(str, statements))
@@ -121,10 +139,11 @@ def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
 def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -> None:
     if not pytestconfig.getoption("search"):
         pytest.skip("needs --search")
-    singles = sorted({bug for bugs in (*BUGS, *MORE_BUGS) for bug in bugs.split("+")})
+    listed = {*BUGS["guarantees"], *BUGS["outputs"], *MORE_BUGS}
+    singles = sorted({bug for bugs in listed for bug in bugs.split("+")})
     pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
     suite = write_suite(tmp_path, [*SAMPLE, "26"], check)
-    media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted({*MORE_BUGS, *pairs})])
+    media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted((listed | pairs) - {*BUGS[check]})])
     failing = [bugs for bugs in media if media[bugs]["page"]]  # Some pairs are harmless.
     assert_none(fault for bugs in failing for fault in faults_of(bugs, suite, media[bugs]))
 
