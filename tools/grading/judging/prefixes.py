@@ -243,12 +243,14 @@ def ending_of(run: RunResult) -> tuple[str, int, str]:
 
 
 def _other_command(case: Case, line: int) -> bytes:
-    """Choose the last command of a control run. `stabilize` is always valid, but can't be its own control."""
+    """Choose a silent command to end a control run. `stabilize` is always valid, but can't be its own control."""
     if case.commands[line].name != "stabilize":
         return b"stabilize"
-    later = (command.line for number, command in case.commands.items() if number > line and command.name != "stabilize")
+    for number, command in case.commands.items():
+        if number > line and command.name not in ("stabilize", "get", "printStore"):
+            return command.line
     servers = (command.ids[0] for command in case.commands.values() if command.name == "joinServer")
-    return next(later, b"joinServer %d" % (max(servers, default=0) + 1))
+    return b"joinServer %d" % (max(servers, default=0) + 1)
 
 
 def _is_as_quoted(printed: ParsedOutput, quote: Difference) -> bool:

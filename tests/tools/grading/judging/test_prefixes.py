@@ -100,6 +100,16 @@ def test_stabilize_is_not_its_own_control(rest: bytes) -> None:
     assert located(explained(case, program)[0])[0].startswith("With line 5 ")
 
 
+def test_control_for_stabilize_is_a_silent_command() -> None:
+    """Both stabilize and the get print the entry."""
+
+    def program(case: Case) -> RunResult:
+        return RunResult(b"x:a\n" * sum(line in (b"stabilize", b"get 5 x") for line in case.script), b"", "ended")
+
+    case = make_case(START + b"put 5 x a\nstabilize\nget 5 x", check="guarantees")
+    assert located(explained(case, program)[0])[0].startswith("With line 6 ")
+
+
 @pytest.mark.parametrize(("rest", "is_confirmed"), [(b"", False), (b"\nget 5 z", True)])
 def test_empty_store_at_the_end_confirms_nothing(rest: bytes, is_confirmed: bool) -> None:
     case = make_case(START + b"put 5 x a\nprintStore 0" + rest, check="guarantees")
