@@ -58,3 +58,11 @@ def test_hangs_leave_time_for_quick_tests(settings: dict[str, float]) -> None:
 
 def test_wrong_answers_get_no_second_chance() -> None:
     assert simulate([19] * 20 + [2] * 25, correct=False) == ([False] * 45, [True] * 45, 45)
+
+
+def test_result_still_says_that_no_get_was_answered() -> None:
+    def run(case: Case) -> CaseResult:
+        return CaseResult(case, 1, (Mark(False, 0, 1),), 0, has_answers=False)
+
+    (progress,) = run_tests([make_case("test", SCRIPT.encode().splitlines(), CaseSettings(runs=2))], run, lambda: 600)
+    assert not progress.result.has_answers

@@ -16,6 +16,7 @@ from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results import reporters
 from tools.grading.results.feedback import failure_page, render_pages
 from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.results.typed_json import from_json, to_json
 
 SHORT = b"joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a"
 LONG = b"joinServer 0\njoinClient 5 0" + b"\nget 5 a" * 59
@@ -127,3 +128,10 @@ def test_summary_counts_what_its_file_already_has(tmp_path: Path) -> None:
     (tmp_path / "full").write_bytes(bytes(1024 << 10))
     texts = [reporters.render("summary", str(tmp_path / name), whole_class(), [], [], "") for name in ("new", "full")]
     assert ["<details>" in text for text in texts] == [True, False]
+
+
+def test_mark_in_a_record_of_0_11_0_loses_nothing() -> None:
+    tie = {"line": 4, "text": "get 5 a", "expected": ["a:b"], "got": NOTHING, "rivals": [3]}
+    stored = {"correct": False, "gained": 0, "total": 1, "differences": [tie], "startup_error": "End of stderr: no"}
+    mark = from_json(Mark, stored, Path())
+    assert mark.is_closest_match and to_json(mark, Path()) == stored
