@@ -171,6 +171,9 @@ class LogsBreaks(Store):
 
 
 class LosesFirstAnswer(Store):
+    """No command is at fault: without the first, it loses the next."""
+
+    is_ordinary = False
     has_answered = False
 
     def show(self, name, words, answer):

@@ -75,7 +75,7 @@ def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
         yield from _false_claims(run, statement)
     for statement in statements:
         match statement:
-            case Output(lines) if lines != run.stdout:
+            case Output(lines) if not _are_same(lines, run.stdout):
                 yield "the output is not the program's"
             case Quote(line, answer, is_claimed=True) if not _are_same(answer, run.printed[line]):
                 yield f"line {line} is quoted as {answer}, but printed {run.printed[line]}"
@@ -87,8 +87,7 @@ def blamed_lines(statements: list[Statement]) -> set[int]:
     """Return the script lines that are named as a fault, without alternatives."""
     lines = {one.line for one in statements if isinstance(one, Quote) and one.is_blamed}
     text = " ".join(one for one in statements if isinstance(one, str))
-    only_suspects = re.findall(r"it is a missing answer to line (\d+) \([^)]*\)\.", text)
-    return lines | {int(line) for line in (*re.findall(_RERUN, text), *only_suspects)}
+    return lines | {int(line) for line in re.findall(_RERUN, text)}
 
 
 def _is_same(quoted: str, text: str | None) -> bool:
@@ -102,6 +101,7 @@ def _are_same(quoted: list[str], lines: list[str]) -> bool:
 
 
 def _false_claims(run: Run, text: str) -> Iterator[str]:
+    text = re.sub(r"… \([\d,]+ bytes\)", "…", text)  # so that a shortened value is one word
     unread = [*text]
     for pattern, is_true in _CLAIMS:
         for match in re.finditer(pattern, text):

@@ -84,7 +84,7 @@ def _read_section(elements: list[Element]) -> Iterator[Statement]:
         elif element.tag == "figure":
             yield from _read_diagram(element)
         elif element.tag == "pre" and heading == "Your program's output":
-            yield Output(_lines(text))
+            yield Output(_lines(text.replace("\n…", "…")))  # A long one is cut in the middle of a line.
         elif element.tag == "pre":
             yield from _read_listing(text, r"  → ", ", ", is_claimed="closest match" not in caption)
 
