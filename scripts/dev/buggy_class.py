@@ -22,7 +22,7 @@ _STORE = ROOT / "tests" / "submissions" / "planted.py"
 
 def write_class(folder: Path, checkout: Path) -> None:
     """Write the submissions, and the ready-made assignment of a checkout, into a folder."""
-    assignment = [sys.executable, checkout / "daadkvs.py", "assignment", folder / "homework"]
+    assignment: list[str | Path] = [sys.executable, checkout / "daadkvs.py", "assignment", folder / "homework"]
     subprocess.run(assignment, stdout=subprocess.DEVNULL, check=True)
     for bugs in STUDENTS:
         submission = folder / "handed-in" / bugs
