@@ -52,7 +52,14 @@ BUGS = {
         "SilentErrors+RaisesAtExit",
         "RaisesOnBreak+IgnoresChild",
     ),
-    "outputs": (*IN_BOTH_CHECKS, "IgnoresPartitions", "RepeatsEndOfStore", "EchoesPutsLate", "SegfaultsOnKill+InShell"),
+    "outputs": (
+        *IN_BOTH_CHECKS,
+        "IgnoresPartitions",
+        "RepeatsEndOfStore",
+        "EchoesPutsLate",
+        "SegfaultsOnKill+InShell",
+        "IgnoresChild+DividesByEmptyStore",
+    ),
 }
 """By check. With --search, each check also gets the other's bugs, and `MORE_BUGS`."""
 
