@@ -231,7 +231,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     scored = _prefer_natural_division(case, output, scored, divisions)
     matched, _, gained, total, _ = scored
     interrupted = _interrupted_answer(case, run, matched)
-    differences = tuple(_differences(case, output, scored, interrupted, explain))
+    is_ambiguous = bool(output.noise) or not _is_only_division(matched, divisions)
+    differences = tuple(_differences(case, output, scored, is_ambiguous, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
@@ -252,7 +253,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
         output=_start_of_output(run.stdout),
         has_right_line=_has_right_line(case, output),
         is_misaligned=divisions is not None and not divisions.is_well_formed,
-        is_ambiguous=bool(output.noise) or not _is_only_division(matched, divisions),
+        is_ambiguous=is_ambiguous,
     )
     # A crash need not be where the output ends, so an answer that it may have cut off gets no excerpt.
     if differences and not (crashed and _may_be_lost(case, differences[0], interrupted)):
@@ -278,6 +279,7 @@ def _differences(
     case: Case,
     output: ParsedOutput,
     scored: _Scored,
+    is_ambiguous: bool,
     interrupted: int | None,
     explain: Callable[[Case], Case] | None,
 ) -> Iterator[Difference]:
@@ -288,7 +290,7 @@ def _differences(
     if explain and wrong:
         case = explain(case)
     if wrong and case.reasons:
-        case = replace(case, reasons=_reasons_that_hold(case, {number for number, _ in wrong}))
+        case = replace(case, reasons=_reasons_that_hold(case, {number for number, _ in wrong}, is_ambiguous))
     for number, (question, got, correct, (unmatched, more_unmatched)) in wrong:
         alternatives = case.allowed.alternatives(nearest, number)
         expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
@@ -300,16 +302,19 @@ def _differences(
         yield Difference(question.line, to_text(question.text), *shown, *omitted)
 
 
-def _reasons_that_hold(case: Case, wrong: set[int]) -> dict[int, dict[bytes, tuple[str, ...]]]:
+def _reasons_that_hold(case: Case, wrong: set[int], is_ambiguous: bool) -> dict[int, dict[bytes, tuple[str, ...]]]:
     """Return the reasons for the *wrong* questions, without those that rely on what Daadkvs read in another get.
 
-    The program may have read something else there, if that answer is wrong too or if several are right.
+    The program may have read something else there: if that answer is wrong too, if several are right, or if the output
+    *is_ambiguous*.
     """
-    uncertain = {
-        question.line
-        for number, question in enumerate(case.questions)
-        if question.key and (number in wrong or len(case.allowed.lines[number].get(question.key, ())) > 1)
-    }
+    uncertain = set()
+    for number, question in enumerate(case.questions):
+        if question.key is None:
+            continue
+        has_choice = len(case.allowed.lines[number].get(question.key, ())) > 1
+        if is_ambiguous or has_choice or number in wrong:
+            uncertain.add(question.line)
     holding: dict[int, dict[bytes, tuple[str, ...]]] = {}
     for line in (case.questions[number].line for number in wrong):
         holding[line] = {}

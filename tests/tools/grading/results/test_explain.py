@@ -139,6 +139,6 @@ def test_intended_error_keeps_the_explanations() -> None:
 def test_reason_cites_no_read_that_the_program_did_not_make() -> None:
     script = SERVERS + "breakConnection 0 1\njoinClient 7 0\nput 5 a b\nget 7 a\n"
     case = explain(make_case(f"{script}createConnection 7 1\nbreakConnection 7 0\nget 7 a".encode()))
-    for first, is_cited in ((b"a:b", True), (b"a:ERR_KEY", False)):
+    for first, is_cited in ((b"a:b", True), (b"a:ERR_KEY", False), (b"hello\na:b", False)):
         last = mark(case, RunResult(first + b"\na:ERR_KEY\n", b"", "ended")).differences[-1]
         assert (last.line, "read a = b in line 8" in str(last.why)) == (11, is_cited)
