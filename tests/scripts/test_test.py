@@ -92,8 +92,8 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
     ],
 )
 def test_random_scripts_run_if_the_tests_pass(tmp_path: Path, code: str, options: list[str], is_random: bool) -> None:
-    """The program interrupts the search in its first random script, which alone has a stabilize."""
-    stop = "Plain.stabilize = lambda self: os.kill(int(os.environ['SEARCH']), 2)"
+    """The program interrupts the search in its first random script, which alone breaks a connection."""
+    stop = "Plain.breakConnection = lambda *_: os.kill(int(os.environ['SEARCH']), 2)"
     argv = ["sh", "-c", 'SEARCH=$$ exec "$@"', "sh", *COMMAND, *MASTER, *OWN_SUITE, "--no-namespaces"]
     program(tmp_path, f"import os\n{stop}\n{code}")
     done = subprocess.run(
@@ -234,8 +234,8 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
 )
 def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
     """The second test never ends."""
-    code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
-    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "stabilize\n"})
+    code = "Plain.killServer = lambda *_: time.sleep(999)\nmain(ErrKeyForErrDep())"
+    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "killServer 0\n"})
     argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
     with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
