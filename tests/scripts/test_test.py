@@ -59,13 +59,17 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     saved = "found/err-key-instead-of-err-dep.txt"
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
     (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
-    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nFix .* {saved}\n\Z", output)
+    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nOpen .*html\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
     assert sentence in search(tmp_path, saved)
     search(tmp_path, saved, "--allow-err-key", status=0)
+    assert "dep.html" in search(program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())"), saved)
+    page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
+    assert "ZeroDivisionError" in page and sentence not in page
     search(program(tmp_path, "main(Plain())"), saved, status=0)
+    assert "replay of this script passed" in (tmp_path / saved).with_suffix(".html").read_text()
 
 
 @pytest.mark.long
@@ -88,8 +92,8 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
     ],
 )
 def test_random_scripts_run_if_the_tests_pass(tmp_path: Path, code: str, options: list[str], is_random: bool) -> None:
-    """The program interrupts the search in its first random script, which alone has a stabilize."""
-    stop = "Plain.stabilize = lambda self: os.kill(int(os.environ['SEARCH']), 2)"
+    """The program interrupts the search in its first random script, which alone breaks a connection."""
+    stop = "Plain.breakConnection = lambda *_: os.kill(int(os.environ['SEARCH']), 2)"
     argv = ["sh", "-c", 'SEARCH=$$ exec "$@"', "sh", *COMMAND, *MASTER, *OWN_SUITE, "--no-namespaces"]
     program(tmp_path, f"import os\n{stop}\n{code}")
     done = subprocess.run(
@@ -230,8 +234,8 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
 )
 def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
     """The second test never ends."""
-    code = "Plain.stabilize = lambda self: time.sleep(999)\nmain(ErrKeyForErrDep())"
-    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "stabilize\n"})
+    code = "Plain.killServer = lambda *_: time.sleep(999)\nmain(ErrKeyForErrDep())"
+    hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "killServer 0\n"})
     argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
     with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
@@ -295,3 +299,19 @@ with socket.create_server(("127.0.0.1", 7311)):
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
     assert done.stdout.count(hint) == 2, done
     assert ("SO_REUSEADDR" in done.stdout) == ("data file" in done.stdout) == ("7311" not in hint)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("code", "status", "is_hinted"),
+    [
+        pytest.param("import sys; open(sys.argv[1])", 2, True, id="opens its argument"),
+        pytest.param("print('usage: master FILE')", 1, True, id="prints its usage"),
+        pytest.param("import sys; sys.stdin.read()", 1, False, id="reads and prints nothing"),
+        pytest.param("import sys; sys.stdin.read(); [][0]", 2, False, id="reads and fails"),
+        pytest.param("def f()", 2, False, id="syntax error"),
+        pytest.param("mian()", 2, False, id="typo"),
+    ],
+)
+def test_hint_about_stdin(tmp_path: Path, code: str, status: int, is_hinted: bool) -> None:
+    assert ("comes on stdin" in search(program(tmp_path, code), status=status)) == is_hinted

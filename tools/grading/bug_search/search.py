@@ -10,24 +10,25 @@ from bisect import insort
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
+from pathlib import Path
 
 from base.system.display import printable
-from tools.grading.bug_search.descriptions import STDIN_HINT
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import SearchReport, Source, show_progress
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
+from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
+from tools.grading.execution.reruns import RERUN_SECONDS
 from tools.grading.judging.case import Case
-from tools.grading.judging.crashes import describe_ending, environment_cause, notes_of_stderr, shows_failure
+from tools.grading.judging.crashes import describe_ending, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
-from tools.grading.results.scoring import RERUN_SECONDS
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10
@@ -107,6 +108,8 @@ class BugSearch:
             trials = [self._adopt_pattern(trial, "script") for trial in trials]
             if kinds := [kind for trial in trials for kind in trial.kinds]:
                 self._add_failure(_tally(trials, kinds[0]), "script")
+            elif not self._runner.pattern:  # Otherwise it may have passed only in the adopted format.
+                self._report.add_pass(Path(case.name))
 
     def _run_batch(self, cases: Sequence[Case], source: Source) -> float:
         """Run scripts in parallel, and then record them in their own order. Return how long they ran."""
@@ -176,7 +179,7 @@ class BugSearch:
         if (is_trivial and refused) or _has_failed(self._run_alone([])):
             notes = describe_ending(run, answers_missing=True)
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
-            hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
+            hints = [STDIN_HINT] if needs_stdin_hint(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 
@@ -204,7 +207,7 @@ class BugSearch:
 
     def _shrink(self, original: Finding, is_first: bool = False) -> None:
         """Shrink a failing script, measure how reliably the result fails, and report it, even after a signal."""
-        kind, case, violation = original.kind, original.trial.case, original.violation
+        case, violation = original.trial.case, original.violation
         best, out_of_time, started = original, False, time.monotonic()
         report = partial(self._report.add_shrunk, is_first=is_first)
 
@@ -215,7 +218,7 @@ class BugSearch:
                 raise _OutOfTimeError
             show_progress(elapsed / self._shrink_seconds, f"shrinking, {len(best.trial.case.script)} lines")
             candidate = _case_of(case.name, script, case.settings)
-            if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
+            if candidate is None or not (finding := self._fails_repeatedly(candidate, best.kind)):
                 return False
             if violation.unanswered and not finding.violation.unanswered:
                 return False  # only a missing answer shows that the program fails before the end of its input
@@ -223,7 +226,7 @@ class BugSearch:
             return True
 
         try:
-            if kind is not Kind.UNEXPECTED or case.expected_output is None:  # An expected output fits only its script.
+            if best.kind is not Kind.UNEXPECTED or case.expected_output is None:  # That file fits only its own script.
                 script, last = tuple(case.commands.values()), max([violation.unanswered, *violation.at_fault])
                 prefix = tuple(command for line, command in case.commands.items() if line <= last)
                 try:
@@ -232,11 +235,11 @@ class BugSearch:
                     out_of_time = True
             trials = self._repeat(best.trial.case)
         except BaseException:
-            if best is not original and kind is not Kind.HANG:  # A brief run proves no hang.
+            if best is not original and best.kind is not Kind.HANG:  # A brief run proves no hang.
                 report(self._with_header(best))
             raise
         unconfirmed = original._replace(repetitions=len(trials) if best is original else 0)
-        best = _tally(trials, kind) if any(kind in trial.kinds for trial in trials) else unconfirmed
+        best = _tally(trials, best.kind) if any(best.kind in trial.kinds for trial in trials) else unconfirmed
         self._rerun_seconds = RERUN_SECONDS
         self._explain(self._with_header(best._replace(out_of_time=out_of_time)), report)
 
@@ -244,6 +247,8 @@ class BugSearch:
         trials: list[Trial] = []
         for runs in (1, _FAILURES_IN_A_ROW - 1):  # most candidates pass, so start with a single run
             trials += self._runner.run_briefly([case] * runs)
+            if kind is Kind.UNCLEAR:  # A shorter script may show which of the possible faults it is.
+                kind = next((found for found in trials[0].kinds if found not in (Kind.CRASH, Kind.HANG)), kind)
             if not all(kind in trial.kinds for trial in trials):
                 return None
         return _tally(trials, kind)

@@ -1,16 +1,21 @@
 """Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
+import re
 from collections.abc import Iterator, Sequence
 
 from base.system.display import listed
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import RERUN, Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
 _MAX_NAMES = 3
 
 NO_ANSWER = "it answered no get"
+
+_BEFORE_STDERR = re.compile(r"(?=First error on stderr: |End of stderr: )")
+_BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z])")
+_SCRIPT_LINE = re.compile(r"(?<![Oo]utput )\blines? \d")
 
 
 def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
@@ -29,11 +34,26 @@ def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
 def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
     """Return the tests with a get, if the program has answered none of them."""
     asking = [test for test in tests if any(question.key is not None for question in test.case.questions)]
-    return [] if any(test.has_answers for test in asking) else asking
+    if any(test.has_answers for test in asking):
+        return []
+    return asking
 
 
 def _with_error(text: str, marks: Sequence[Mark]) -> str:
-    return ". ".join([text, *[" ".join(mark.notes) for mark in marks if mark.notes][:1]])
+    """Append the notes of the first mark that has any. The text is shown without a script, so it cites none."""
+    for mark in marks:
+        notes = [note for note in mark.notes if not note.startswith(RERUN)]
+        if sentences := [sentence for note in notes for sentence in _without_script_lines(note)]:
+            return f"{text}. {' '.join(sentences)}"
+    return text
+
+
+def _without_script_lines(note: str) -> list[str]:
+    """Return the sentences of a note that cite no line of the script. A quote of stderr cites the program's lines."""
+    own_words, *quotes = _BEFORE_STDERR.split(note)
+    sentences = _BETWEEN_SENTENCES.split(own_words)
+    kept = [sentence for sentence in sentences if sentence and not _SCRIPT_LINE.search(sentence)]
+    return [text.strip() for text in (*kept, *quotes)]
 
 
 def _check_guess(submission: Submission) -> str:
@@ -42,32 +62,41 @@ def _check_guess(submission: Submission) -> str:
 
 def _has_right_answer(test: CaseResult) -> bool:
     """Check for points that a program has earned by printing something. An empty store is right without that."""
-    return test.share > 0 and len(test.shown.differences) < len(test.case.awaited)
+    has_printed_right = any(mark.correct or mark.has_right_line for mark in test.marks)
+    return test.share > 0 and bool(test.case.awaited) and has_printed_right
 
 
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield what the teacher should check about a submission and its results, each as a clause."""
-    marks = [mark for test in tests for mark in test.marks]
-    cause = next((mark.environment_cause for mark in marks if mark.environment_cause), "")
-    if silent := _tests_without_answers(tests):
-        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
-    else:
-        reason = doubt(submission, tests)
-    yield from filter(None, [reason, _check_guess(submission) if silent and submission.guess else ""])
-    yield from (one for one in submission.doubts if one not in reason)
-    if cause not in reason:
-        yield f"the setup may be at fault. {cause}"
+    yield from _doubts_about_the_program(submission, tests)
     has_points = any(test.score for test in tests)
-    if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):
+    has_forked = any(mark.forked for test in tests for mark in test.marks)
+    if submission.rules.separate_processes and has_points and not has_forked:
         yield "it never started another process, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
         yield f"it failed {_names(starved)} while the machine was busy, so grade it again"
-    if misprinted := [test for test in tests if test.share < 1 and any(_has_only_wrong_format(m) for m in test.marks)]:
+    if misprinted := [test for test in tests if test.share < 1 and any(map(_has_only_wrong_format, test.marks))]:
         pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
         yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"
-    if faults := [(test, mark.sole_fault) for test in tests if (mark := test.shown).sole_fault]:
-        names = _names([test for test, _ in faults])
-        yield f"all answers were correct in {names}, but earned no points. {faults[0][1]}"
+    if unrewarded := [test for test in tests if test.shown.sole_fault]:
+        cause = unrewarded[0].shown.sole_fault
+        yield f"all answers were correct in {_names(unrewarded)}, but earned no points. {cause}"
+
+
+def _doubts_about_the_program(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
+    """Yield the signs that the wrong program ran, or that the machine kept it from working. None is repeated."""
+    silent = _tests_without_answers(tests)
+    reason = doubt(submission, tests)
+    if silent:  # The teacher may see the errors of hidden tests too.
+        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
+    if reason:
+        yield reason
+    if silent and submission.guess:
+        yield _check_guess(submission)
+    yield from (other for other in submission.doubts if other not in reason)
+    causes = [mark.environment_cause for test in tests for mark in test.marks if mark.environment_cause]
+    if causes and causes[0] not in reason:
+        yield f"the setup may be at fault. {causes[0]}"
 
 
 def _has_only_wrong_format(mark: Mark) -> bool:

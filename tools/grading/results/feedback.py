@@ -19,8 +19,8 @@ from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.judging.network import ScriptNetwork
 from tools.grading.results.explain import reference_timeline
-from tools.grading.results.reporters import hidden_subtotal, one_line, repeated_errors, summary
-from tools.grading.results.scoring import SubmissionResult
+from tools.grading.results.reporters import hidden_subtotal, limits_of_reruns, one_line, summary
+from tools.grading.results.scoring import CaseResult, SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
@@ -73,9 +73,12 @@ def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
             yield _document(f"{result.name}: {result.outcome}", _submission(result, timeline))
 
 
-def failure_page(title: str, case: Case, mark: Mark) -> str:
+def failure_page(title: str, case: Case, mark: Mark, replay_command: str = "") -> str:
     """Render a page about one failed run. Blocks while a master runs the script for the diagram."""
-    return _document(title, [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)])
+    body = [f"<h2>{_text(case.name)}</h2>", *_limits_of_reruns([mark]), *_test(case, mark, reference_timeline)]
+    if replay_command:
+        body.insert(0, f"<p>To run this script again: <code>{_text(replay_command, sys.maxsize)}</code></p>")
+    return _document(title, body)
 
 
 def _document(title: str, body: Iterable[str]) -> str:
@@ -89,9 +92,25 @@ def _document(title: str, body: Iterable[str]) -> str:
 
 
 def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
+    yield from _introduction(result)
+    shown = [test for test in result.cases if not test.is_hidden]
+    if shown:
+        yield from _table_of_tests(shown)
+    if hidden := [test for test in result.cases if test.is_hidden]:
+        yield f"<p>{hidden_subtotal(hidden)}</p>"
+    yield from _limits_of_reruns([test.shown for test in shown])
+    for test in shown:
+        if not test.passed:
+            yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
+            yield from _test(test.case, test.shown.for_student(), timeline_of)
+
+
+def _introduction(result: SubmissionResult) -> Iterator[str]:
+    """Say whose work this is, what was adjusted to run it, and why it has no mark, if so."""
     identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
-    messages = (identity or result.qualifier, *result.notes)
-    yield from (f"<p>{_text(message)}</p>" for message in messages if message and message not in result.advice)
+    for message in (identity or result.qualifier, *result.notes):
+        if message and message not in result.advice:
+            yield f"<p>{_text(message)}</p>"
     if result.problem in result.advice:
         yield "<p>Your work could not be graded automatically. Your teacher has the details.</p>"
     elif result.problem:
@@ -99,23 +118,21 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
     if result.problem and result.built:
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"
-    shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
-    repeated = repeated_errors(shown)
-    if shown:
-        yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
-        for test in shown:
-            name = _text(test.case.name)
-            name = name if test.passed else f'<a href="#test-{repeated.get(test.number, test).number}">{name}</a>'
-            points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
-            mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
-            yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
-        yield "</table>"
-    if hidden := [test for test in result.cases if test.case.settings.visibility == "hidden"]:
-        yield f"<p>{hidden_subtotal(hidden)}</p>"
-    for test in shown:
-        if not test.passed and test.number not in repeated:
-            yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
-            yield from _test(test.case, test.shown.for_student(), timeline_of)
+
+
+def _table_of_tests(tests: Sequence[CaseResult]) -> Iterator[str]:
+    yield '<table class="tests">\n<tr><th>test</th><th>points</th><th>result</th></tr>'
+    for test in tests:
+        name, symbol = _text(test.case.name), '<span class="ok">✓</span>'
+        if not test.passed:
+            name, symbol = f'<a href="#test-{test.number}">{name}</a>', '<span class="no">✗</span>'
+        points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
+        yield f"<tr><td>{name}</td><td>{points}</td><td>{symbol} {_text(summary(test))}</td></tr>"
+    yield "</table>"
+
+
+def _limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
+    return (f"<p>{sentence}</p>" for sentence in limits_of_reruns(marks))
 
 
 def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
@@ -123,37 +140,49 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     if is_long(case):
         yield from _long_test(case, mark)
         return
-    name, wrong = _text(case.name), mark.differences
     yield from _notes(mark.notes)
-    yield from _differences(wrong)
-    is_certain = wrong and not any(difference.rivals for difference in wrong)
-    if is_certain and (timeline := timeline_of(case)) is not None and (labels := _labels(timeline, wrong)):
-        yield "<h3>The run</h3>"
-        marked = "the wrong ones" if len(wrong) == 1 or not mark.violations else "those that can't all be right"
-        yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
-        yield "The messages and writes are those of one correct run; yours may differ."
-        yield "A client with several servers may ask any of them, so its requests are left out.</p>"
-        yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
-        yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
-        yield "</figure>"
+    yield from _explain_closest_match(mark)
+    yield from _differences(mark.differences, mark)
+    has_certain_answers = bool(mark.differences) and not mark.is_closest_match
+    if has_certain_answers and (timeline := timeline_of(case)) is not None:
+        yield from _diagram(case, mark, timeline)
     yield from _script_and_output(case, mark)
+
+
+def _diagram(case: Case, mark: Mark, timeline: RunTimeline) -> Iterator[str]:
+    """Draw the program's answers into a run of Daadkvs. Yield nothing if that run fails the test."""
+    labels = _labels(timeline, mark.differences)
+    if not labels:
+        return
+    is_contradiction = bool(mark.violations) and len(mark.differences) > 1
+    marked = "those that can't all be right" if is_contradiction else "the wrong ones"
+    yield "<h3>The run</h3>"
+    yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
+    yield "The messages and writes are those of one correct run; yours may differ."
+    yield "A client with several servers may ask any of them, so its requests are left out.</p>"
+    yield f'<figure role="img" aria-label="The run of {_text(case.name)} as a diagram" tabindex="0">'
+    yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
+    yield "</figure>"
 
 
 def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     """Show the first fault with the script lines that bear on it, and fold everything else away."""
     shown = mark.differences if mark.violations else mark.differences[:1]
     at_fault = {line for violation in mark.violations for line in violation.at_fault}
-    at_fault |= {line for one in shown for line in (one.line, *one.rivals)}
+    at_fault |= {difference.line for difference in shown}
     yield from _notes(mark.notes)
-    yield from _differences(shown)
+    yield from _explain_closest_match(mark)
+    yield from _differences(shown, mark)
     if mark.excerpt:
         yield "<h3>The lines that bear on it</h3>"
-        yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands,"
-        yield "with your answers. A long script has no diagram.</p>"
+        yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands."
+        if any(answer for _, answer in mark.excerpt):
+            yield "It shows the closest matches." if mark.is_closest_match else "It shows your answers."
+        yield "A long script has no diagram.</p>"
         yield f"<pre>{_lines(_excerpt(case, mark, at_fault))}</pre>"
     if others := mark.differences[len(shown) :]:
         yield f"<details><summary>{more(len(others), 'fault')}</summary>"
-        yield from (*_differences(others), "</details>")
+        yield from (*_differences(others, mark), "</details>")
     yield "<details><summary>The whole script and output</summary>"
     yield from (*_script_and_output(case, mark), "</details>")
 
@@ -161,8 +190,11 @@ def _long_test(case: Case, mark: Mark) -> Iterator[str]:
 def _excerpt(case: Case, mark: Mark, at_fault: Container[int]) -> str:
     rows = []
     for line, answer in mark.excerpt:
-        row = f"{'>' if line in at_fault else ' '}{line:4}  {printable(case.commands[line].line)}"
-        rows.append(f"{row}  → {', '.join(answer.splitlines())}" if answer else row)
+        marker = ">" if line in at_fault else " "
+        row = f"{marker}{line:4}  {printable(case.commands[line].line)}"
+        if answer:
+            row += f"  → {', '.join(answer.splitlines())}"
+        rows.append(row)
     return "\n".join(rows)
 
 
@@ -180,18 +212,24 @@ def _notes(notes: Sequence[str]) -> Iterator[str]:
         yield f"<ul>{''.join(f'<li>{_text(note, _MAX_MESSAGE_LENGTH)}</li>' for note in notes)}</ul>"
 
 
-def _differences(differences: Sequence[Difference]) -> Iterator[str]:
+def _explain_closest_match(mark: Mark) -> Iterator[str]:
+    if mark.differences and mark.is_closest_match:
+        yield "<p>It is not certain which command printed which part of your output. So the output was divided among"
+        yield "the commands in the way that earns the most points, and each one is shown with its closest match.</p>"
+
+
+def _differences(differences: Sequence[Difference], mark: Mark) -> Iterator[str]:
+    answer_label = "closest match" if mark.is_closest_match else "yours"
     for difference in differences[:_MAX_DIFFERENCES]:
-        yield from _difference(difference)
+        yield from _difference(difference, answer_label)
     if len(differences) > _MAX_DIFFERENCES:
         yield f"<p>… and {more(len(differences) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
 
 
-def _difference(difference: Difference) -> Iterator[str]:
-    title = "Possibly line" if difference.rivals else "Line"
-    yield f"<h3>{title} {difference.line}: <code>{_text(difference.text)}</code></h3>"
+def _difference(difference: Difference, answer_label: str) -> Iterator[str]:
+    yield f"<h3>Line {difference.line}: <code>{_text(difference.text)}</code></h3>"
     yield '<table class="wrong">'
-    yield f'<tr><th>yours</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
+    yield f'<tr><th>{answer_label}</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
     if difference.unmatched:
         unmatched = _lines("\n".join(difference.unmatched), sys.maxsize)
         yield f"<tr><th>unmatched</th><td><code>{unmatched}</code>{_rest(difference.more_unmatched, 'line')}</td></tr>"
@@ -200,7 +238,7 @@ def _difference(difference: Difference) -> Iterator[str]:
     if difference.more_expected:
         yield f"<tr><th>or</th><td>{more(difference.more_expected, 'correct answer')}</td></tr>"
     if contrast := _hidden_difference(difference):
-        yield f"<tr><th>difference</th><td>yours has <code>{_text(contrast[0])}</code>"
+        yield f"<tr><th>difference</th><td>it has <code>{_text(contrast[0])}</code>"
         yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
     if difference.why:
         why = _text(" ".join(difference.why), _MAX_MESSAGE_LENGTH)
@@ -228,7 +266,10 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
     for difference in differences:
         line = executed.get(difference.line)
         expected = [*map(from_text, difference.expected)]
-        if line is None or (expected and (line.output or NOTHING.encode()) not in expected):
+        if line is None:
+            return {}
+        own_answer = line.output or NOTHING.encode()
+        if expected and own_answer not in expected:
             return {}
         operation = timeline.events[line.event].operation
         if operation is None:
@@ -236,8 +277,12 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
             continue
         done = timeline.operations[operation]
         got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
-        instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
-        labels[line.event if done.event is None else done.event] = f"✗ {one_line(got)}{instead}"
+        label = f"✗ {one_line(got)}"
+        if expected:
+            right = done.value if done.outcome == "value" else done.outcome
+            label += f", not {right}"
+        event = line.event if done.event is None else done.event
+        labels[event] = label
     return labels
 
 
@@ -252,7 +297,10 @@ def _with_answers(timeline: RunTimeline, answers: Mapping[int, str]) -> RunTimel
             continue
         got = answers.get(done.line, "").removeprefix(f"{done.key}:")
         operations[number] = replace(done, outcome=got if from_text(got) in ERRORS else "value", why=[])
-        events[done.event] = replace(events[done.event], text=f"get {done.key}{got and ' → '}{one_line(got)}")
+        label = f"get {done.key}"
+        if got:
+            label += f" → {one_line(got)}"
+        events[done.event] = replace(events[done.event], text=label)
         for asked in done.asked:  # What the student's servers answered is unknown.
             events[asked.event] = replace(events[asked.event], kind="called")
     return replace(timeline, events=events, operations=operations)
@@ -266,14 +314,16 @@ def _without_choices(timeline: RunTimeline, case: Case) -> RunTimeline:
         if command.name in ("put", "get") and len(network.servers_of(command.ids[0])) > 1:
             free.add(line)
     hidden = {number for number, done in enumerate(timeline.operations) if done.line in free}
-    asked = {answer.event for number in hidden for answer in timeline.operations[number].asked}
-    events = [replace(event, kind="called") if at in asked else event for at, event in enumerate(timeline.events)]
-    is_server = [timeline.processes[event.process].startswith("server") for event in events]
-    messages = [
-        one
-        for one in timeline.messages
-        if hidden.isdisjoint(one.operations) or not (is_server[one.sent] or is_server[one.received])
-    ]
+    events = [*timeline.events]
+    for number in hidden:
+        for answer in timeline.operations[number].asked:
+            events[answer.event] = replace(events[answer.event], kind="called")
+    is_at_server = [timeline.processes[event.process].startswith("server") for event in events]
+    messages = []
+    for message in timeline.messages:
+        involves_server = is_at_server[message.sent] or is_at_server[message.received]
+        if hidden.isdisjoint(message.operations) or not involves_server:
+            messages.append(message)
     return replace(timeline, events=events, messages=messages)
 
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import NOTHING, Difference
+from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
 one_line = partial(printable, limit=500, ellipsis="…")
@@ -78,35 +78,31 @@ def text(result: SubmissionResult) -> Iterator[str]:
     yield f"{one_line(result.title)}: {result.outcome}"
     yield from (f"  {one_line(message)}" for message in (*result.notes, result.problem) if message)
     width = max((len(one_line(item.case.name)) for item in result.cases), default=0)
-    repeated = repeated_errors(result.cases)
     for item in result.cases:
-        head = f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}"
-        if first := repeated.get(item.number):
-            yield f"{head}  the same error as in {one_line(first.case.name)}"
-            continue
-        yield f"{head}  {summary(item)}"
+        yield f"  {_verdict(item):4}  {one_line(item.case.name):{width}}  {_points(item)}  {summary(item)}"
         yield from (f"          {line}".rstrip() for line in failure_details(item))
+    yield from (f"  {sentence}" for sentence in limits_of_reruns([item.shown for item in result.cases]))
 
 
-def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
-    """Map the number of each test that repeats a start-up error, such as a compiler's, to the first test with it."""
-    firsts: dict[str, CaseResult] = {}
-    repeated = {}
-    for result in results:
-        if (error := result.shown.startup_error) and firsts.setdefault(error, result) is not result:
-            repeated[result.number] = firsts[error]
-    return repeated
+def limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
+    """Yield a sentence for each reason why the feedback on some of these runs may lack a line."""
+    if any(mark.rerun_skipped for mark in marks):
+        yield "Start with the first failed test. Only the first of each kind of failure was rerun to locate its fault."
+    if any(mark.rerun_unfinished for mark in marks):
+        yield "The time for reruns ran out, so the feedback may not name the failing command."
 
 
 def hidden_subtotal(hidden: Sequence[CaseResult]) -> str:
     """Add up the tests that a student may not see. The total and the other tests imply this sum anyway."""
     score, points = round(sum(item.score for item in hidden), 2), total_points([item.case for item in hidden])
-    subject = f"{len(hidden)} hidden test{'s count' if len(hidden) > 1 else ' counts'}"
+    subject = "1 hidden test counts" if len(hidden) == 1 else f"{len(hidden)} hidden tests count"
     return f"{subject} as well: {score:g} of {points:g} points."
 
 
 def _verdict(result: CaseResult) -> str:
-    return "ok" if result.passed else "part" if result.share > 0 else "no"
+    if result.passed:
+        return "ok"
+    return "part" if result.share > 0 else "no"
 
 
 def _points(result: CaseResult) -> str:
@@ -125,7 +121,9 @@ def summary(result: CaseResult) -> str:
     if not result.case.questions:
         return "no output was expected, but the run failed"
     answers = f"{mark.gained} of {mark.total} lines correct"
-    return answers if mark.differences or not mark.notes else f"{answers}, but the run has other problems"
+    if mark.notes and not mark.differences:
+        return f"{answers}, but the run has other problems"
+    return answers
 
 
 def failure_details(result: CaseResult) -> Iterator[str]:
@@ -135,25 +133,35 @@ def failure_details(result: CaseResult) -> Iterator[str]:
         yield one_line(note)
     wrong = [item for item in mark.differences if item.got != NOTHING]
     unanswered = [item for item in mark.differences if item.got == NOTHING]
+    answer_label = "closest" if mark.is_closest_match else "got"
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
-        yield from _describe(difference)
-    for more, what in ((len(wrong) - _MAX_DIFFERENCES, "a wrong answer"), (len(unanswered) - 1, "no matching answer")):
-        if more > 0:
-            yield f"{more} more line{'s have' if more > 1 else ' has'} {what}"
+        yield from _describe(difference, answer_label)
+    if len(wrong) > _MAX_DIFFERENCES:
+        yield f"{_more_lines_have(len(wrong) - _MAX_DIFFERENCES)} a wrong answer"
+    if len(unanswered) > 1:
+        yield f"{_more_lines_have(len(unanswered) - 1)} no matching answer"
 
 
-def _describe(difference: Difference) -> Iterator[str]:
+def _more_lines_have(number: int) -> str:
+    return "1 more line has" if number == 1 else f"{number} more lines have"
+
+
+def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
     yield one_line(f"line {difference.line}: {difference.text}")
     for index, text in enumerate(difference.expected):
         yield from _labelled("or" if index else "expected", text)
-    yield from _labelled("got", difference.got_text)
+    yield from _labelled(answer_label, difference.got_text)
     yield from _labelled("unmatched", "\n".join(difference.unmatched))
     yield from _labelled("why", "\n".join(difference.why))
 
 
 def _labelled(label: str, text: str) -> Iterator[str]:
-    for index, line in enumerate(text.split("\n") if text else ()):
-        yield f"    {'' if index else label:10}{one_line(line)}"
+    """Yield the lines of a text, with a label before the first. Yield nothing for an empty text."""
+    if not text:
+        return
+    for line in text.split("\n"):
+        yield f"    {label:10}{one_line(line)}"
+        label = ""
 
 
 # -- JSON ---------------------------------------------------------------------------------------------------
@@ -205,6 +213,7 @@ def _test(result: CaseResult) -> dict[str, Any]:
                 "command": item.text,
                 "expected": list(item.expected),
                 "came": item.got,
+                "closest_match": shown.is_closest_match,
                 "unmatched": list(item.unmatched),
                 "why": list(item.why),
             }
@@ -223,12 +232,24 @@ def csv_rows(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> list
         ["(points)", total_points(cases), *(case.settings.points for case in cases), ""],
     ]
     for title, result in with_titles(results):
-        scores: list[object] = [item.score for item in result.cases] or [0 if result.is_empty else ""] * len(cases)
-        problem = f"{result.remark} Problem: {result.problem}" if result.remark else result.problem
-        message = problem if result.problem else " ".join(result.notes)
         name = f"'{title}" if _is_converted(title) else _escape_formula(title)
-        rows.append([name, result.score if result.has_mark else "", *scores, _escape_formula(message)])
+        score = result.score if result.has_mark else ""
+        rows.append([name, score, *_test_scores(result, len(cases)), _escape_formula(_csv_message(result))])
     return [tuple(map(str, row)) for row in rows]
+
+
+def _test_scores(result: SubmissionResult, number_of_tests: int) -> list[object]:
+    if result.cases:
+        return [item.score for item in result.cases]
+    return [0 if result.is_empty else ""] * number_of_tests
+
+
+def _csv_message(result: SubmissionResult) -> str:
+    if not result.problem:
+        return " ".join(result.notes)
+    if result.remark:
+        return f"{result.remark} Problem: {result.problem}"
+    return result.problem
 
 
 def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
@@ -312,7 +333,8 @@ def _test_points(title: str, result: SubmissionResult, numbers: Iterator[int]) -
     if result.remark:
         yield f"# {title}: {result.outcome}. {result.remark}"
     if result.problem:
-        yield f"not ok {next(numbers)} - {title}: {'' if result.has_mark else 'no mark: '}{_escape_tap(result.problem)}"
+        subject = title if result.has_mark else f"{title}: no mark"
+        yield f"not ok {next(numbers)} - {subject}: {_escape_tap(result.problem)}"
     for item in result.cases:
         yield f"{'ok' if item.passed else 'not ok'} {next(numbers)} - {title}: {_escape_tap(item.case.name)}"
         yield from _diagnosis(item)
@@ -364,7 +386,8 @@ def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
                 parts.append(details)
                 free_bytes -= size
     if left_out:
-        parts.append(f"{left_out} explanation{'s are' if left_out > 1 else ' is'} left out: GitHub shows 1,024 KB.\n")
+        subject = "1 explanation is" if left_out == 1 else f"{left_out} explanations are"
+        parts.append(f"{subject} left out: GitHub shows 1,024 KB.\n")
     return "".join(parts)
 
 
@@ -372,7 +395,9 @@ def _head(result: SubmissionResult) -> Iterator[str]:
     yield f"## {_escape_markdown(result.title)}: {result.outcome}"
     yield ""
     for message in (*result.notes, result.problem):
-        yield from (_escape_markdown(message), "") if message else ()
+        if message:
+            yield _escape_markdown(message)
+            yield ""
     if not result.cases:
         return
     yield "| | test | points | |"
