@@ -111,6 +111,8 @@ class LineMemory(TypedDict, total=False):
 
     pulls: list[tuple[int, int]]
     """If a command ran with gossip on, the source and the target of each background pull before the next command."""
+    had_gossip: bool
+    """Whether gossip was on when the line first ran."""
     output: LineResult
     """The answer, store or error of its latest run."""
     earlier: LineResult

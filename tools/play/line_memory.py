@@ -19,6 +19,13 @@ def note_output(memory: LineMemory, result: LineResult) -> None:
         memory["earlier"] = earlier
 
 
+def needs_gossip(entry: Entry) -> bool:
+    """Return whether a line's replay needs a cluster with gossip: to repeat its pulls, or to explain a get alike."""
+    memory = entry["memory"]
+    is_get = entry["plain"].startswith("get ")
+    return bool(memory.get("pulls")) or (is_get and memory.get("had_gossip", False))
+
+
 def after_edit(entries: Sequence[Entry], lines: Sequence[str]) -> list[LineMemory]:
     """Return the memory of each of the *lines* that replace the *entries*.
 
@@ -35,4 +42,5 @@ def after_edit(entries: Sequence[Entry], lines: Sequence[str]) -> list[LineMemor
                 memories[index]["pulls"] = memories[index].get("pulls", []) + kept["pulls"]
             if "output" in kept and position < end and lessons.plain(lines[index]) == entry["plain"]:
                 memories[index]["output"] = kept["output"]
+                memories[index]["had_gossip"] = kept["had_gossip"]
     return memories

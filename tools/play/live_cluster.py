@@ -55,6 +55,8 @@ class LiveCluster:
         self._run = run
         self._is_paused = is_paused
         self.is_replaying = False
+        self._replays_gossip: bool | None = None
+        """While `is_replaying`, whether the master explains gets as if gossip were on."""
         self._timers = GossipTimers(gossip_interval)
         if is_paused:
             run.pause_gossip()
@@ -88,12 +90,16 @@ class LiveCluster:
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
 
-    def set_replaying(self, is_replaying: bool) -> ClusterChange:
-        """Pause gossip for lines that have run before, or return it to its usual state. Return any restarted timers."""
+    def set_replaying(self, is_replaying: bool, had_gossip: bool) -> ClusterChange:
+        """Pause gossip for lines that have run before, or return it to its usual state. Return any restarted timers.
+
+        *had_gossip* says whether gossip was on when the next line first ran, which the explanation of a get depends on.
+        """
         was_replaying, self.is_replaying = self.is_replaying, is_replaying
-        if is_replaying and not was_replaying:
-            self._timers.pause(_milliseconds(self._run.replay_gossip()["time"]))
-        elif was_replaying and not is_replaying:
+        if is_replaying:
+            self._pause_for_replay(had_gossip)
+        elif was_replaying:
+            self._replays_gossip = None
             if not self._is_paused:
                 return self._resume()
             self._run.pause_gossip()
@@ -101,9 +107,16 @@ class LiveCluster:
 
     def repeat(self, pulls: Iterable[tuple[int, int]]) -> ClusterChange:
         """Repeat pulls of an earlier cluster while `is_replaying`, and return the change."""
+        self._pause_for_replay(had_gossip=True)
         for source, target in pulls:
             self._run.repeat_pull(source, target)
         return self.observe()
+
+    def _pause_for_replay(self, had_gossip: bool) -> None:
+        if had_gossip != self._replays_gossip:
+            self._replays_gossip = had_gossip
+            reply = self._run.replay_gossip() if had_gossip else self._run.pause_gossip()
+            self._timers.pause(_milliseconds(reply["time"]))
 
     def let_gossip(self) -> list[ClusterChange]:
         """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""

@@ -67,7 +67,7 @@ class LiveScript:
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._has_gossip_steps = False
         self._has_pulls = False
-        """Whether the cluster repeats pulls although gossip is off."""
+        """Whether the cluster replays gossip although the switch is off."""
         self._changed = threading.Condition()
         self._entries: list[Entry] = []
         self._source = ScriptSource("", "", OriginalLesson([]))
@@ -330,7 +330,7 @@ class LiveScript:
         had_gossip = self._has_gossip_steps, self._has_pulls
         script = (*self._entries[:start], *entries, *self._entries[end:])
         self._has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
-        self._has_pulls = not self._gossips and any(entry["memory"].get("pulls") for entry in script)
+        self._has_pulls = not self._gossips and any(line_memory.needs_gossip(entry) for entry in script)
         is_outdated = any(entry["state"] >= RUNNING for entry in self._entries[start:end])
         if self._failure or is_outdated or (self._has_gossip_steps, self._has_pulls) != had_gossip:
             self._restart(start)
@@ -421,9 +421,10 @@ class LiveScript:
                     return
                 entry = self._entries[done] if done < self._released else None
                 is_replayed = entry is not None and self._is_replayed(done)
+                had_gossip = entry is None or entry["memory"].get("had_gossip", True)
                 if entry:
                     self._update(entry, RUNNING, {})
-            if resumed := cluster.set_replaying(is_replayed):
+            if resumed := cluster.set_replaying(is_replayed, had_gossip):
                 self._record(generation, done - 1, {}, resumed)
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
@@ -454,6 +455,7 @@ class LiveScript:
             self._update(entry, DONE, result)
             if result:
                 line_memory.note_output(entry["memory"], result)
+                entry["memory"].setdefault("had_gossip", self._gossips or self._is_replayed(index))
             self._is_overtaken |= log is not None and log.is_overtaken
             for line, pulls in found.items():
                 memory = self._entries[line]["memory"]

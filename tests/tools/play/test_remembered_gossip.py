@@ -278,3 +278,21 @@ def test_gossip_waits_for_a_saved_script(tmp_path: Path) -> None:
     (tmp_path / "run").mkdir()
     with played(tmp_path / "run", "--gossip-interval=0.001", str(tmp_path / "saved")) as play:
         assert answers(watch(play, 1)) == ["ERR_KEY"]
+
+
+def test_switch_changes_no_earlier_reason(tmp_path: Path) -> None:
+    def reasons(entries: Entries) -> list[str]:
+        return [why(entry) for entry in entries if "answer" in entry]
+
+    with played(tmp_path, "--gossip-interval=600") as play:
+        play.until_done()
+        act(play, "gossip", on=False)
+        gets = ("get 11 k", "get 10 k")  # a stale read, and an ERR_DEP
+        without = reasons(play.do("put 10 k a", "joinClient 10 3", "breakConnection 10 0", "killServer 4", *gets))
+        assert ["gossip was off" in reason for reason in without] == [True, True]
+        assert reasons(act(play, "gossip", on=True)) == without
+        both = reasons(play.do(*gets))
+        assert ["had not yet caught up" in reason for reason in both] == [False, False, True, True]
+        for on in (False, True):
+            assert reasons(act(play, "gossip", on=on)) == both
+            assert reasons(write(play, *play.lines()[:-1], "# an edit", gets[-1])) == both
