@@ -60,15 +60,18 @@ def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterato
 
 
 @contextmanager
-def opened(browser: Any, path: Path, query: str = "", **options: Any) -> Iterator[Any]:
+def opened(browser: Any, path: Path, query: str = "", init_script: str = "", **options: Any) -> Iterator[Any]:
     """Open a local page offline, and assert afterwards that it logged nothing and requested no other URL.
 
-    *query* is appended to the URL. *options* are passed to Playwright's `Browser.new_context`.
+    *query* is appended to the URL, and *init_script* runs before the page's scripts. *options* are passed to
+    Playwright's `Browser.new_context`.
     """
     options = {"viewport": {"width": 1400, "height": 900}, **options}
     context = browser.new_context(offline=True, accept_downloads=True, **options)
     page = context.new_page()
     page.set_default_timeout(20_000)
+    if init_script:
+        page.add_init_script(init_script)
     problems: list[str] = []
     page.on("console", lambda message: problems.append(f"{message.type}: {message.text}"))
     page.on("pageerror", lambda error: problems.append(f"error: {error}"))
