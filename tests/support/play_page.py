@@ -8,6 +8,7 @@ from typing import Any
 
 from scripts.dev.driver import LIMIT_SECONDS
 from support.clicks import EVENT_CLOCK
+from support.older_browser import WITHOUT_NEWER_FUNCTIONS
 from support.playing import PlayProcess
 from tools.play.lessons import catalogue
 
@@ -55,6 +56,7 @@ def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
         page.on("console", lambda message: messages.append(message.text))
         page.on("pageerror", lambda error: messages.append(str(error)))
         page.add_init_script(EVENT_CLOCK)
+        page.add_init_script(WITHOUT_NEWER_FUNCTIONS)
         page.goto(address)
         page.select_option("#speed", "4")
         yield page

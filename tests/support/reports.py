@@ -8,6 +8,7 @@ from typing import Any
 from scripts.dev import browser
 from scripts.dev.driver import ROOT, run
 from support.clicks import EVENT_CLOCK
+from support.older_browser import WITHOUT_NEWER_FUNCTIONS
 from support.pages import report
 
 LESSON_SCRIPT = ROOT / "tests" / "tools" / "report" / "sessions.txt"
@@ -18,8 +19,8 @@ SIZES = {"laptop": (1280, 800), "monitor": (1920, 1080), "phone": (390, 844)}
 
 @contextmanager
 def opened(*arguments: Any, **options: Any) -> Iterator[Any]:
-    """Open a report as `browser.opened` does, in which quick clicks are not double clicks."""
-    with browser.opened(*arguments, **options) as page:
+    """Open a report as `browser.opened` does, in an older browser in which quick clicks are not double clicks."""
+    with browser.opened(*arguments, init_script=WITHOUT_NEWER_FUNCTIONS, **options) as page:
         page.evaluate(f"() => {EVENT_CLOCK}")
         yield page
 

@@ -92,14 +92,19 @@ function* cuts({ marks, y }, from, end) {
   }
 }
 
-/** Builds the printable diagram before printing, and removes it afterwards. *titles* tell several views apart. */
+/** Builds the printable diagram and opens the legend, for as long as the page prints. *titles* tell views apart. */
 export function listenToPrinter(views, script, titles = []) {
+  let isLegendOpenedForPaper = false;
   const fill = () => {
     if (byId("paper").childElementCount) return;
+    isLegendOpenedForPaper = !byId("legend").open;
+    byId("legend").open = true;
     byId("paper").replaceChildren(...views.map(({ diagram }, index) => sheet(diagram, titles[index])));
     script.beginPrinting();
   };
   const empty = () => {
+    if (isLegendOpenedForPaper) byId("legend").open = false;
+    isLegendOpenedForPaper = false;
     byId("paper").replaceChildren();
     script.endPrinting();
   };

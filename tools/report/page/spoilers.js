@@ -4,7 +4,8 @@ import { isAnswer, isComment } from "./script.js";
 
 /** Returns whether a text contains a phrase, other than as part of a word. */
 function mentions(text, phrase) {
-  return new RegExp(`(?<![\\p{L}\\p{N}_])${RegExp.escape(phrase)}(?![\\p{L}\\p{N}_])`, "iu").test(text);
+  const escaped = phrase.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  return new RegExp(`(?<![\\p{L}\\p{N}_])${escaped}(?![\\p{L}\\p{N}_])`, "iu").test(text);
 }
 
 /**

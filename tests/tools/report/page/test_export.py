@@ -44,6 +44,7 @@ def test_printing(lesson: Path, chromium: Any) -> None:
         assert page.evaluate("getComputedStyle(document.body).backgroundColor") == "rgb(255, 255, 255)"
         page.emulate_media(media="screen")
         page.wait_for_selector(".sheet", state="detached")
+        assert page.is_hidden("#legend ul")
 
 
 @pytest.mark.long

@@ -180,6 +180,7 @@ COMMENTED = """\
 joinServer 0
 joinClient 5 0
 # SHOWN: this value is tired.
+put 5 k (a-z\\[
 put 5 k tired
 # HIDDEN: we will read RED.
 put 5 k red
