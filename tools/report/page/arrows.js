@@ -84,7 +84,8 @@ export function drawFollowed(diagram, layer) {
     .attr("d", (message) => line(layout, message));
 }
 
-/** Draws the cause of the selected ERR_DEP: a line from a server with the missing write that stops short. */
+/** Draws the cause of the selected ERR_DEP: a line from a server with the missing write that stops short.
+ *  Returns the labels. */
 export function drawMissing(diagram, layer) {
   const { run, layout, selected } = diagram;
   const get = run.operations[run.events[selected]?.operation];
@@ -116,6 +117,7 @@ export function drawMissing(diagram, layer) {
   path("stop", ([, stop], y) => `M${stop},${y - 8}v16`);
   joinData(layer, "rect", paths).call(plate);
   joinData(layer, "text", paths).attr("class", "why").call(writeLabels);
+  return paths;
 }
 
 /** Returns each server that has a write after an event, or else a later one, as {holder, write, isLater}. */

@@ -231,20 +231,21 @@ export class Diagram {
     this.drawPartitions(layer("partitions"), top, bottom);
     this.drawLanes(layer("lanes"), top, bottom);
     this.drawTimes(layer("times"), from, to, isOffscreen ? [top, bottom] : [0, Infinity]);
+    const names = drawNames(this, layer("names"), isOffscreen ? this.top : this.scroller.scrollTop, top, bottom);
     if (this.crowded) {
       drawAggregates(this, layer("sums"), top, bottom, from, to);
     } else if (view === "bars") {
       drawBars(this, layer("bars"), top, bottom);
-      this.drawMarks(layer("marks"), from, to, { isWanted: ({ operation }) => operation === null });
+      this.drawMarks(layer("marks"), from, to, names, { isWanted: ({ operation }) => operation === null });
     } else {
       const { dense, omitted } = drawArrows(this, layer("arrows"), top, bottom);
       drawLosses(this, layer("losses"), top, bottom);
       drawFollowed(this, layer("paths"));
-      drawMissing(this, layer("missing"));
-      this.drawMarks(layer("marks"), from, to, { dense });
+      const causes = drawMissing(this, layer("missing"));
+      this.drawMarks(layer("marks"), from, to, [...names, ...causes], { dense });
       if (!isOffscreen) this.drawNote(layer("note"), omitted);
     }
-    drawNames(this, layer("names").raise(), isOffscreen ? this.top : this.scroller.scrollTop, top, bottom);
+    layer("names").raise();
     this.drawRing(svg);
   }
 
@@ -353,8 +354,9 @@ export class Diagram {
     return followed.has(run.operations[operation]?.write) || writes.some((one) => followed.has(one));
   }
 
-  /** Draws a range of events as labelled marks. With *dense*, only important marks are labelled. */
-  drawMarks(layer, from, to, { dense = false, isWanted = () => true }) {
+  /** Draws a range of events as marks, with labels that avoid the *texts*. With *dense*, only important marks are
+   *  labelled. */
+  drawMarks(layer, from, to, texts, { dense = false, isWanted = () => true }) {
     const { run, layout } = this;
     const last = new Map(); // lane -> the height of its last mark
     const marks = [];
@@ -383,7 +385,7 @@ export class Diagram {
         wantsLabel,
       });
     }
-    placeLabels(layout, marks);
+    placeLabels(layout, marks, texts);
     for (const { number, event, label } of marks) if (event.text && !label) this.unlabelled?.add(number);
     const listening = (drawn) =>
       this.listen(
@@ -445,7 +447,7 @@ function namesInRows({ run, layout }, index) {
 }
 
 /** Labels each partition with its servers, above its band or, once that is out of view, pinned at *pin*. Labels that
- *  would reach down to those of the next partitions are left out. */
+ *  would reach down to those of the next partitions are left out. Returns those that are not pinned. */
 function drawNames(diagram, layer, pin, top, bottom) {
   const { run, layout } = diagram;
   const groups = run.partitions.flatMap(([event, partitions], index) => {
@@ -484,4 +486,5 @@ function drawNames(diagram, layer, pin, top, bottom) {
     .attr("height", 12)
     .attr("fill", ({ colour }) => colour);
   joinData(layer, "text", names).attr("class", "name").call(writeLabels);
+  return names.filter(({ isPinned }) => !isPinned);
 }

@@ -227,9 +227,10 @@ export const LINE = 13; // labels that are closer than this would touch
 const LABEL = 190; // maximum label width; a label may overflow into an empty neighbouring column
 const CONFLICT_LABELS = { conflict: " → conflict", resolved: " → resolved" };
 
-/** Places labels in order of importance, so that none covers a mark or another label. */
-export function placeLabels(layout, marks) {
-  const placed = new Map(); // the labels in each band of height LINE
+/** Places labels in order of importance, so that none covers a mark, another label, or one of the *texts*, which are
+ *  {from, to, y}. */
+export function placeLabels(layout, marks, texts) {
+  const placed = d3.group(texts, ({ y }) => Math.floor(y / LINE)); // the labels in each band of height LINE
   const ranked = marks.map((mark, index) => ({ index, mark })).sort((one, other) => other.mark.rank - one.mark.rank);
   for (const { index, mark } of ranked) {
     const { event, x, y, markStyle, wantsLabel } = mark;

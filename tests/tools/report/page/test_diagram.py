@@ -2,6 +2,7 @@
 
 import re
 import xml.etree.ElementTree as ElementTree
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -370,3 +371,20 @@ def test_names_of_partitions_never_overlap(large: Path, chromium: Any) -> None:
             names = boxes(page, "#canvas text.name")
             assert_no_overlap(names)
         assert names
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_labels_keep_clear_of_names_and_causes(page: Any) -> None:
+    def letters(selector: str) -> list[dict[str, Any]]:
+        """Return the boxes of texts without their outlines, which Firefox counts."""
+        found = boxes(page, f"#canvas :is({selector})")
+        middles = [(box["top"] + box["bottom"]) / 2 for box in found]
+        return [{**box, "top": y - 6, "bottom": y + 6} for box, y in zip(found, middles, strict=True)]
+
+    page.click("#next-dependency")
+    for control in ("#fit", "[data-axis=time]", "#in", "#in"):
+        use(page, control)
+        page.evaluate("diagram.scroller.scrollTop = 0; diagram.draw()")  # so that no name is pinned over the rest
+        for text, label in product(letters("text.name, text.why"), letters("text.label")):
+            assert_no_overlap([text, label])

@@ -137,3 +137,13 @@ def test_legend_takes_nothing_from_the_diagram(runs: int, trace: Path, tmp_path:
         page.click("#legend summary")
         assert boxes(page, ".scroller") == before
         assert_no_overlap(boxes(page, ".scroller, #legend, #details, #lines"))
+
+
+@pytest.mark.long
+def test_heading_of_a_dead_server_is_whole(tmp_path: Path, chromium: Any) -> None:
+    joins = "".join(f"joinServer {server}\n" for server in (0, 1, 2, 3, 4, 5, 10**17))
+    script = f"{joins}joinClient 9 0\nput 9 k v\nkillServer 2\n"
+    with opened(chromium, make_report(tmp_path, record(script, tmp_path / "trace")), viewport=size("laptop")) as page:
+        page.evaluate("view.select(layout.marks.at(-1))")
+        assert "server 2 (down)" in page.locator("#table th").all_inner_texts()
+        assert page.evaluate("[...table.querySelectorAll('th')].every((c) => c.scrollWidth <= c.clientWidth)")
