@@ -41,6 +41,15 @@ def _judge(scenarios: Iterable[str | None], if_none: str) -> str | None:
     return latest
 
 
+def _with_obstacle(missing: str, state: ClusterState, servers: set[int]) -> str:
+    """Add to a sentence what must be done before *servers* can exchange writes, if anything."""
+    if dead := [f"server {server}" for server in sorted(servers - state.running)]:
+        return f"{missing} Restart {listed(dead)}."
+    if any(state.separates(one, other) for one, other in combinations(servers, 2)):
+        return f"{missing} Restore the link between the servers."
+    return missing
+
+
 # -- partitions --------------------------------------------------------------------------------------------
 
 
@@ -109,6 +118,11 @@ def _lossy_and_broken(attempt: Attempt) -> str | None:
     """The task leaves the order of its two halves open."""
     stabilizes = attempt.named("stabilize")
     if not any(step.state.losses.get(link, 0) >= 0.5 for step in stabilizes for link in step.used_links):
+        if any(loss >= 0.5 and link <= attempt.now.stores.keys() for link, loss in attempt.now.losses.items()):
+            return (
+                "No stabilize has carried a write over the link with 50% loss. "
+                "Write a new value, and stabilize while that link is up."
+            )
         return (
             "No stabilize has carried a write over a link with 50% loss. "
             "To make such a link, type `shapeConnection 0 1 20ms 5ms 50%`."
@@ -185,10 +199,10 @@ def _wins(attempt: Attempt, put: Step, servers: set[int], name: str) -> str | No
     for later in attempt.after(put, "put"):
         if later.key == put.key:
             return f"{name} (line {put.line}) loses to the later write in line {later.line}. Try again."
-    if dead := [f"server {server}" for server in sorted(servers - attempt.now.running)]:
-        return f"{name} (line {put.line}) must win on running servers. Restart {listed(dead)}."
+    if not servers <= attempt.now.running:
+        return _with_obstacle(f"{name} (line {put.line}) must win on running servers.", attempt.now, servers)
     lacking = [f"server {server}" for server in sorted(servers) if not attempt.now.shows(server, put)]
-    return f"{name} (line {put.line}) has not won on {listed(lacking)} yet."
+    return _with_obstacle(f"{name} (line {put.line}) has not won on {listed(lacking)} yet.", attempt.now, servers)
 
 
 def _no_contest(attempt: Attempt, writes: str) -> str:
@@ -294,14 +308,25 @@ def _merges(attempt: Attempt, put: Step, items: set[str], servers: set[int]) -> 
         if all(step.state.siblings(server, put.key) == [put.version] for server in servers):
             return None
     if rivals := attempt.rivals(put, servers):
-        return f"The carts in lines {rivals[0]} and {put.line} are concurrent. Merge them at a server that holds both."
-    return f"The cart in line {put.line} has all the items, but is not yet the only version on both servers."
+        missing = f"The carts in lines {rivals[0]} and {put.line} are concurrent."
+        return f"{_with_obstacle(missing, attempt.now, servers)} Merge them at a server that holds both."
+    missing = f"The cart in line {put.line} has all the items, but is not yet the only version on both servers."
+    return _with_obstacle(missing, attempt.now, servers)
+
+
+def _no_conflict(state: ClusterState) -> str:
+    missing = "No server has held siblings."
+    if len(state.running) < 2:
+        return _with_obstacle(missing, state, set(state.stores))
+    if len(state.partitions) > 1:
+        return f"{missing} Write the same key at both servers, then restore the link between them, and stabilize."
+    return f"{missing} Write the same key at both servers, and only then stabilize."
 
 
 def _conflict_resolved(attempt: Attempt) -> str | None:
     conflicts = list(_conflicts(attempt))
     if not conflicts:
-        return "No server has held siblings. Write the same key at both servers, and only then stabilize."
+        return _no_conflict(attempt.now)
 
     def scenarios(conflict: _Conflict) -> Iterator[str | None]:
         yield f"No put has replaced the siblings that met in line {conflict.step.line}."
