@@ -14,6 +14,9 @@ from control.language.directions import FORMS, parse_direction
 from tools.play import lessons
 from tools.play.lessons import comment_in, has_answer, is_command, text_in
 
+_TOO_EARLY = "this belongs after a step's commands"
+_NO_BLANK_LINE = "is this the next question? Put a blank line where the answer ends"
+
 
 class LessonStep(TypedDict):
     """Commands that run together, with the pages of text before and after them. Lines are given by their indexes."""
@@ -43,7 +46,7 @@ def read_outline(script: Sequence[str], added: Container[int] = ()) -> Outline:
     last_own = max([*texts, *(index for index in commands if index not in added)], default=0)
     introduction = [index for index in texts if not commands or index < commands[0]]
     early = [index for index in introduction if not commands or has_answer([lines[index]])]
-    problems = [*_unusable_directions(lines), *((index, "this belongs after a step's commands") for index in early)]
+    problems = [*_unusable_directions(lines), *((index, _TOO_EARLY) for index in early)]
     if len(introduction) > 1:  # the first line is the title, but a single one may be a question too
         lines[introduction[0]] = ""
     steps: list[LessonStep] = []
@@ -55,9 +58,8 @@ def read_outline(script: Sequence[str], added: Container[int] = ()) -> Outline:
         question = _pages(lines[end:command])
         if answer:
             steps[-1]["answer"], steps[-1]["answer_line"] = _pages(lines[start:end]), answer[0]
-        may_hide_question = len(answer) > 1 and not question and command <= last_own
-        if may_hide_question and (end == command or lines[answer[-1]].rstrip().endswith("?")):
-            problems.append((answer[-1], "is this the next question? Put a blank line where the answer ends"))
+        if answer and not question and command <= last_own:
+            problems += _slips_in_answer(lines, start, end, command)
         if command == len(lines):
             break
         if not steps or answer or question:
@@ -74,6 +76,26 @@ def _end_of_answer(lines: Sequence[str], start: int, stop: int) -> int:
     if not answers:
         return start
     return next((index for index in range(answers[-1], stop) if not comment_in(lines[index])), stop)
+
+
+def _slips_in_answer(lines: Sequence[str], start: int, end: int, command: int) -> Iterator[tuple[int, str]]:
+    """Yield the line of an answer that seems meant for the next step, which begins at *command* without a question."""
+    texts = [index for index in range(start, end) if text_in(lines[index])]
+    opening = max(index for index in texts if has_answer([lines[index]]))
+    touches_next_step = end == command
+    follows_question = not has_answer([lines[texts[0]]])
+    follows_blank_line = not all(map(comment_in, lines[start:opening]))
+    if touches_next_step and (follows_question or follows_blank_line):
+        is_next_step_answered = has_answer(lines[command : lessons.next_stop(lines, command)])
+        if opening != texts[0] or not is_next_step_answered:
+            yield opening, _TOO_EARLY
+            return
+    rest = [index for index in texts if index > opening]
+    page_starts = [index for index in rest if not comment_in(lines[index - 1]).lstrip("#").strip()]
+    if page_starts:
+        yield page_starts[-1], _NO_BLANK_LINE
+    elif rest and (touches_next_step or "?" in lines[rest[-1]]):
+        yield rest[-1], _NO_BLANK_LINE
 
 
 def _pages(lines: Sequence[str]) -> list[str]:

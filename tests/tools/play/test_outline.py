@@ -41,8 +41,10 @@ def test_instruction_is_no_question() -> None:
         ("stabilize|# Q?|# Answer: a||# R?|stabilize", [([], 1, ["Q?", "Answer: a"]), (["R?"], 1, [])]),
         ("stabilize|# Answer: a||# Q?||# Answer: b", [([], 1, ["Answer: a", "Q?", "Answer: b"])]),
         ("stabilize|# Answer: a|# b||stabilize", [([], 1, ["Answer: a b"]), ([], 1, [])]),
+        ("stabilize||# Answer: a|stabilize|# Answer: b", [([], 1, ["Answer: a"]), ([], 1, ["Answer: b"])]),
+        ("stabilize|# Answer: a|#|# b||# Q?|stabilize", [([], 1, ["Answer: a", "b"]), (["Q?"], 1, [])]),
     ],
-    ids=["pages", "closing text", "spellings", "gaps", "late question", "no commands", "no question"],
+    ids=["pages", "closing", "spellings", "gaps", "late question", "no commands", "no question", "tight", "long"],
 )
 def test_placing(text: str, steps: list[tuple[list[str], int, list[str]]]) -> None:
     assert sketch(text) == steps
@@ -53,7 +55,13 @@ def test_placing(text: str, steps: list[tuple[list[str], int, list[str]]]) -> No
     [
         ("stabilize|# Answer: a|# Look.|stabilize", "# Look.", "blank line"),
         ("stabilize|# Answer: a|# Q?||stabilize", "# Q?", "blank line"),
+        ("stabilize|# Answer: a|#|# Q?|# Think.||stabilize", "# Q?", "blank line"),
+        ("stabilize|# Answer: a|#|# Predict.||stabilize", "# Predict.", "blank line"),
+        ("stabilize|# Answer: a|# Q? Think.||stabilize", "# Q? Think.", "blank line"),
         ("# T|# Answer: a|stabilize", "# Answer: a", "after a step"),
+        ("stabilize|# Q?|# Answer: a|stabilize", "# Answer: a", "after a step"),
+        ("stabilize||# Answer: a|stabilize", "# Answer: a", "after a step"),
+        ("stabilize|# Answer: a||# Q?|# Answer: b|stabilize", "# Answer: b", "after a step"),
         ("# Play: show clock|stabilize", "# Play: show clock", "“# Play: show clocks”"),
         ("#play: show key k|stabilize", "#play: show key k", "“# Play: show key KEY”"),
         ("stabilize|# Play: show clocks|# Answer: a", "# Play: show clocks", "before a step"),
