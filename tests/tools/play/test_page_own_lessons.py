@@ -148,3 +148,51 @@ def test_page_can_be_drawn_before_it_has_a_script(page: Any) -> None:
     page.reload()
     resize(page, PHONE)
     page.locator("html[data-shown]").wait_for(state="attached")
+
+
+def test_long_texts_are_not_covered(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    words = "many words " * 73
+    text = FIRST.replace("What does", words).replace("nothing", words)
+    open_file(page, play, tmp_path / "mine.txt", text.encode())
+    run_step(page)
+    for size in ({"width": 1024, "height": 768}, {"width": 1024, "height": 620}, PHONE):
+        resize(page, size)
+        narration, diagram = (page.locator(part).bounding_box() for part in ("#narration", "main"))
+        assert narration["y"] + narration["height"] <= diagram["y"]
+        page.locator("#command").scroll_into_view_if_needed()
+        assert page.locator("#command").evaluate(IS_IN_VIEW)
+
+
+def test_sample_solution_is_never_called_unsolved(page: Any, play: PlayProcess) -> None:
+    resize(page, PHONE)
+    play.post("exercise", name="9-outcomes", number=0)
+    expect(page, "#verdict", "Not solved yet")
+    page.evaluate("""new MutationObserver(() => {
+        const isShown = document.getElementById("go-on").textContent === "More";
+        window.wasUnsolved ||= isShown && document.body.textContent.includes("Not solved");
+    }).observe(document.body, {childList: true, subtree: true})""")
+    page.click("#go-on:text('Solution')")
+    expect(page, "#verdict", "Solved by the sample solution")
+    assert not page.evaluate("wasUnsolved")
+    shown(page, len(play.until_done()))
+    enter(page, "stabilize")  # this task allows only one command
+    expect(page, "#verdict", "Not solved yet")
+
+
+def test_why_in_the_middle_of_a_get(page: Any, play: PlayProcess) -> None:
+    page.evaluate("""new MutationObserver((_, observer) => {
+        if (!playing.textContent.includes("get 5 j") || !stage.querySelector(".message")) return;
+        observer.disconnect();
+        command.value = "why";
+        command.oninput();
+    }).observe(document.body, {childList: true, subtree: true})""")
+    script = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\nget 5 j\nstabilize"
+    edit(page, "\n".join(play.lines()), script)
+    expect(page, "#notice", "Paused at line 5")
+    page.press("#command", "Enter")
+    expect(page, "#query", "Line 4: get 5 k returned v.")
+    enter(page, "why 5")
+    expect(page, "#query", "Line 5: get 5 j has not finished.")
+    enter(page, "why")
+    page.click("#pause:text('Play')")
+    expect(page, "#query", "Line 5: get 5 j returned ERR_KEY.")

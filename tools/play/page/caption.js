@@ -6,7 +6,7 @@
 
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, update } from "./elements.js";
-import { hint, isUntouched } from "./hints.js";
+import { hint, isPlayingSolution, isUntouched } from "./hints.js";
 import { lessonCaption } from "./lesson-caption.js";
 import { LessonPlace } from "./lesson-place.js";
 
@@ -54,13 +54,15 @@ export class Caption {
     return { sentence: hint(view), ...offer };
   }
 
-  exercise({ status, playback }) {
+  exercise(view) {
+    const { status, playback } = view;
     if (playback.isAtEnd || !this.progress) this.progress = status.exercise; // not before the picture shows it
     const { task, missing, is_sample: isSolution } = this.progress;
     const solved = missing === null;
-    const verdict = solved
-      ? `✓ Solved${isSolution ? " by the sample solution" : ""}`
-      : [element("b", {}, "Not solved yet. "), withCode(missing)];
+    let verdict;
+    if (solved) verdict = `✓ Solved${isSolution ? " by the sample solution" : ""}`;
+    else if (isPlayingSolution(view)) verdict = "This is the sample solution.";
+    else verdict = [element("b", {}, "Not solved yet. "), withCode(missing)];
     const next =
       solved || isSolution
         ? { label: "More", action: this.actions.showLessons }

@@ -10,6 +10,10 @@ const finishedCommands = ({ timeline, playback }) =>
 /** Returns whether the script has done nothing but start servers and clients. */
 export const isUntouched = (view) => finishedCommands(view).every(({ f }) => f.startsWith("join"));
 
+/** Returns whether an exercise's sample solution has not been shown to its end. */
+export const isPlayingSolution = ({ status, timeline, playback }) =>
+  status.exercise.is_sample && (timeline.done < status.count || !playback.isAtEnd);
+
 /** Returns whether two servers with a slow link between them have a common neighbour over ordinary links. */
 function canBypass(state, ends) {
   const isFast = (id) => ends.every((end) => state.servers.get(end)?.includes(id) && !state.shape(end, id));

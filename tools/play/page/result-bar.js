@@ -4,7 +4,7 @@
 
 import { abridged } from "../../report/page/omissions.js";
 import { byId, element, paragraph, phone, shorten, update } from "./elements.js";
-import { isUntouched } from "./hints.js";
+import { isPlayingSolution, isUntouched } from "./hints.js";
 import { outputOf } from "./script.js";
 
 const MAX_ERRORS = 3;
@@ -48,7 +48,7 @@ function latestResults({ timeline, playback, status, command }) {
 /** Repeats the caption's verdict, once the script does more than start servers and clients. */
 function verdict(view) {
   const { status, playback } = view;
-  if (!status.exercise || isUntouched(view) || !playback.isAtEnd) return null;
+  if (!status.exercise || isUntouched(view) || !playback.isAtEnd || isPlayingSolution(view)) return null;
   return status.exercise.missing === null
     ? element("p", { class: "solved" }, "✓ Solved")
     : paragraph("Not solved yet.");
