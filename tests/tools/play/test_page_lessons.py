@@ -311,5 +311,5 @@ def test_opening_an_exercise_or_its_solution_switches_gossip_off(page: Any) -> N
     page.click("#gossip")
     page.locator("#gossip[aria-checked=true]").wait_for()
     page.get_by_role("button", name="solution").click()
-    expect(page, "#verdict", "sample solution")
+    expect(page, "#verdict", "Solved by the sample solution")
     assert not page.is_checked("#gossip")
