@@ -15,8 +15,7 @@ from support.pages import wait_for_frame
 from support.play_page import BRANCH_UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
 from tools.play.entries import DONE, WAITING
-from tools.play.lessons import NOTE
-from tools.play.live_script import HEADER
+from tools.play.lessons import HEADER, NOTE
 
 SLOW_PUT = "put 51 tea slow"
 SLOW_LINES = ["joinClient 51 {}", "shapeConnection 51 {} 60s", SLOW_PUT]

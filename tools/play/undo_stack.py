@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import MutableSequence
 from typing import NamedTuple
 
-from tools.play.entries import LineMemory
+from tools.play.line_queue import ScriptLine
 from tools.play.original_lesson import OriginalLesson
 
 MAX_UNDO = 200
@@ -23,10 +23,7 @@ class ScriptVersion(NamedTuple):
 
     edition: int
     source: ScriptSource
-    lines: list[str]
-    origins: list[int | None]
-    memories: list[LineMemory]
-    """Shared with the entries, since lines that are still queued get theirs later."""
+    lines: list[ScriptLine]
     released: int
     """How many of the lines run. The others wait."""
     is_unsaved: bool

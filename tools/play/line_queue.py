@@ -1,0 +1,162 @@
+"""The lines of a script on their way through a cluster. `LiveScript` changes them, and `ScriptWorker` executes them.
+
+Theory of operation
+-------------------
+An *entry* is a line and its result, in the form that the page receives (see entries.py). The first entries are
+*released*, and run in order. The others wait, as the later steps of a lesson do.
+
+A command can't be taken back. Changing a line that has run, or switching gossip, therefore starts a new *generation*:
+a new cluster, which replays the script from the start. Without gossip a script is deterministic, so the unchanged
+entries stay DONE and keep their recorded changes. With gossip, or after an event such as an external kill, they are
+queued again.
+
+Each line has a *memory*, which outlasts the cluster: its output, and the pulls that background gossip made after it
+(see pull_log.py).
+"""
+
+import threading
+from collections.abc import Sequence
+from typing import NamedTuple, cast
+
+from tools.play import lessons
+from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineMemory, LineResult
+from tools.play.live_cluster import PlayRun
+
+
+class ScriptLine(NamedTuple):
+    """A line without its result, which a replay computes again. `Entry` describes the fields."""
+
+    text: str
+    origin: int | None = None
+    memory: LineMemory | None = None
+
+    @classmethod
+    def of(cls, entry: Entry) -> ScriptLine:
+        """Return the line of an entry. They share the memory, since a queued entry gets its own only later."""
+        return cls(entry["text"], entry["origin"], entry["memory"])
+
+    def new_entry(self) -> Entry:
+        """Return an entry that has yet to run, with a copy of the memory."""
+        return {
+            "text": self.text,
+            "plain": lessons.plain(self.text),
+            "origin": self.origin,
+            "state": QUEUED,
+            "changes": [],
+            "memory": self.memory.copy() if self.memory else {},
+            "revision": 0,
+        }
+
+
+class LineQueue:
+    """The state that the editing threads share with the worker. Whoever uses it must hold the lock `changed`."""
+
+    def __init__(self, gossips: bool) -> None:
+        self.changed = threading.Condition()
+        self.entries: list[Entry] = []
+        self.released = 0
+        """How many entries may be executed; the rest are WAITING."""
+        self.gossips = gossips
+        """Whether background gossip is switched on."""
+        self.has_gossip_steps = False
+        """Whether a lesson leaves the work of a `stabilize` to gossip."""
+        self.has_pulls = False
+        """Whether the cluster repeats pulls although gossip is off."""
+        self.run: PlayRun | None = None
+        """The worker's cluster."""
+        self.is_closed = False
+        # ScriptUpdate describes these.
+        self.revision = 1
+        self.generation = 1
+        self.replayed = 0
+        self.failure = ""
+        self.is_overtaken = False
+
+    def texts(self) -> list[str]:
+        """Return the text of each line."""
+        return [entry["text"] for entry in self.entries]
+
+    def lines(self) -> list[ScriptLine]:
+        """Return all lines without their results."""
+        return [ScriptLine.of(entry) for entry in self.entries]
+
+    def executed(self) -> list[Entry]:
+        """Return the entries that are done."""
+        return [entry for entry in self.entries if entry["state"] == DONE]
+
+    def publish(self) -> None:
+        """Start a new revision, and wake the worker and the pages."""
+        self.revision += 1
+        self.changed.notify_all()
+
+    def update(self, entry: Entry, state: int, result: LineResult) -> None:
+        """Give an entry a state and add to its result, in a new revision."""
+        self.publish()
+        cast("LineResult", entry).update(result)
+        entry.update({"state": state, "revision": self.revision})
+
+    def replace_all(self, lines: Sequence[ScriptLine], released: int) -> None:
+        """Replace all lines, but keep the results of those at the start that are unchanged."""
+        new = [line.new_entry() for line in lines]
+        if not self.gossips and lessons.assumes_no_gossip([line.text for line in lines]):
+            for entry in new:
+                entry["memory"].pop("pulls", None)
+        old, shared = self.entries, 0
+        while shared < min(released, len(old)) and _runs_alike(new[shared], old[shared]):
+            shared += 1
+        self.splice(shared, len(old), [ScriptLine.of(entry) for entry in new[shared:]], released)
+
+    def splice(self, start: int, end: int, lines: Sequence[ScriptLine], released: int) -> None:
+        """Replace a range of lines, in a new cluster if any of them has been executed."""
+        new = [line.new_entry() for line in lines]
+        script = [*self.entries[:start], *new, *self.entries[end:]]
+        has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
+        has_pulls = not self.gossips and any(entry["memory"].get("pulls") for entry in script)
+        needs_other_gossip = (has_gossip_steps, has_pulls) != (self.has_gossip_steps, self.has_pulls)
+        self.has_gossip_steps, self.has_pulls = has_gossip_steps, has_pulls
+        is_outdated = any(entry["state"] >= RUNNING for entry in self.entries[start:end])
+        if self.failure or is_outdated or needs_other_gossip:
+            self._restart(start)
+        self.entries[start:end] = new
+        self._release(released)
+
+    def clear(self) -> None:
+        """Remove all lines, and start a new cluster."""
+        self._restart(0)
+        self.entries = []
+
+    def _release(self, count: int) -> None:
+        self.released = count
+        self.replayed = min(self.replayed, count)  # the script may be cut while it is being replayed
+        self.publish()
+        for index, entry in enumerate(self.entries):
+            if entry["state"] < RUNNING:
+                entry.update({"state": QUEUED if index < count else WAITING, "revision": self.revision})
+                entry.pop("by_gossip", None)
+                if self._is_by_gossip(index):
+                    entry["by_gossip"] = True
+
+    def _restart(self, replayed: int) -> None:
+        """Start a new generation, which catches up by executing the first *replayed* lines."""
+        self.generation += 1
+        self.replayed, self.failure, self.is_overtaken = replayed, "", False
+        shared = self.entries[:replayed]
+        if self.gossips or self.has_pulls or has_events(shared):
+            self.entries[:replayed] = [ScriptLine.of(entry).new_entry() for entry in shared]
+        if self.run:  # it may be busy with a slow command
+            threading.Thread(target=self.run.close, daemon=True).start()
+
+    def _is_by_gossip(self, index: int) -> bool:
+        if self.gossips or not self.has_gossip_steps or self.entries[index]["origin"] is None:
+            return False
+        return lessons.is_left_to_gossip(self.texts()[: index + 1])
+
+
+def has_events(entries: Sequence[Entry]) -> bool:
+    """Return whether a death or a warning was noticed during any of the entries."""
+    return any("events" in change for entry in entries for change in entry["changes"])
+
+
+def _runs_alike(one: Entry, other: Entry) -> bool:
+    is_same_line = (one["text"], one["origin"]) == (other["text"], other["origin"])
+    return is_same_line and one["memory"].get("pulls", []) == other["memory"].get("pulls", [])
