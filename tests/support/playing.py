@@ -69,6 +69,10 @@ class PlayProcess:
         assert self.post("do", lines=lines, after=after) == {}
         return self.until_done()
 
+    def save(self) -> Any:
+        """Ask for the file as the Save button does, and return the reply."""
+        return self.post("save", token=self.post("news", seen=0)["token"])
+
     def start(self, *lines: str) -> None:
         """Execute lines, and wait only until the last of them is running."""
         assert self.post("do", lines=lines) == {}

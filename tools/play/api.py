@@ -31,7 +31,6 @@ PLAIN_REQUESTS = {
     "/undo": LiveScript.undo,
     "/redo": LiveScript.redo,
     "/go-on": LiveScript.advance,
-    "/saved": LiveScript.mark_saved,
     "/acknowledge": LiveScript.acknowledge,
 }
 
@@ -90,6 +89,10 @@ class PlayApi:
                 self._insert(request)
             case "/write":
                 self.script.edit(_script_lines(_encode(request["text"])), _line_count(request.get("place")))
+            case "/save":
+                return self._save(request["token"])
+            case "/saved":
+                self.script.mark_saved(int(request["edition"]))
             case "/restore-lesson":
                 self.script.restore_lesson(max(0, int(request["place"])))
             case "/go-back":
@@ -116,6 +119,12 @@ class PlayApi:
             self.script.insert_earlier(lines, back_to)
         else:
             self.script.insert(lines, _line_count(request.get("after")))
+
+    def _save(self, token: str) -> Json:
+        saved = self.script.save(token)
+        if saved is None:
+            raise InputError("nothing was saved: another script has been opened")
+        return {**saved}
 
     def _open_solution(self) -> None:
         exercise = lessons.find_exercise(self.script.lines())

@@ -102,6 +102,8 @@ class LineResult(TypedDict, total=False):
     """What a printStore printed, as pairs of a key and the start of its value."""
     lengths: dict[int, int]
     """The true length of each value that is cut short, by its position in `store`."""
+    digest: str
+    """A checksum of the whole answer or store, if the page gets only the start of a value."""
     version: int
     """The version that a put wrote or a get read."""
 
@@ -167,11 +169,38 @@ class ScriptUpdate(TypedDict):
     interval: float
     header: str
     """The comment that says how to run a saved script."""
-    overtaken: bool
-    """Whether a command has overtaken a pull in this cluster, so that a replay may change an answer."""
     count: int
     """The number of entries."""
     entries: dict[int, Entry]
+
+
+class SavedDifference(TypedDict):
+    """A command whose output in a saved file is not the one on the page."""
+
+    line: int
+    """Its number on the page."""
+    file_line: int
+    shown: str
+    """The output on the page, quoted for a sentence."""
+    printed: str
+    """The output of the file, quoted likewise."""
+
+
+class SavedScript(TypedDict):
+    """A file to download, and the result of its check."""
+
+    text: str
+    differences: list[SavedDifference]
+    failure: str
+    """Why the file could not be checked; empty if it was."""
+    unfinished: int | None
+    """The number of the first command that had been started or queued, but had no output to compare yet."""
+
+
+class SaveReply(SavedScript):
+    """The reply to `/save`."""
+
+    edition: int
 
 
 class ExerciseProgress(TypedDict):

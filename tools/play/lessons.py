@@ -15,6 +15,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
+from base.formats.commands import Command
 from base.system.display import capital
 from base.system.text import is_blank_or_comment, stripped
 from control.language import grammar
@@ -24,6 +25,8 @@ ANSWER = re.compile(r"answer\s*:\s*", re.IGNORECASE)
 DIRECTION = re.compile(r"#+\s*play\s*:", re.IGNORECASE)
 HEADER = "# Made with daadkvs play"
 NOTE = "#> "
+SAVE_NOTE = f"{NOTE}Save: the next line "
+"""The start of the notes that Save writes (see saved_script.py)."""
 EXERCISE = "# Exercise: "
 SOLUTION = "# A solution:"
 LET_GOSSIP = "# Play: let gossip do the work of stabilize"
@@ -228,8 +231,13 @@ def comment_in(line: str) -> str:
 
 def plain(line: str) -> str:
     """Return the usual spelling of a line, so that the page needs no grammar of its own."""
-    try:
-        command = grammar.parse(line.encode())
-    except grammar.CommandError:
-        command = None
+    command = parse_command(line)
     return (command.line if command else stripped(line.encode())).decode()
+
+
+def parse_command(line: str) -> Command | None:
+    """Return the command in a line, or None if it has no valid one."""
+    try:
+        return grammar.parse(line.encode())
+    except grammar.CommandError:
+        return None

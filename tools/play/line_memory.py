@@ -7,12 +7,17 @@ from typing import cast
 from tools.play import lessons
 from tools.play.entries import Entry, LineMemory, LineResult
 
-OUTPUT_FIELDS = ("answer", "length", "store", "lengths", "error")
+OUTPUT_FIELDS = ("answer", "length", "store", "lengths", "digest", "error")
+
+
+def output_of(result: LineResult) -> LineResult:
+    """Return the part of a result that two runs of a line must share: its answer, store or error."""
+    return cast("LineResult", {name: value for name, value in result.items() if name in OUTPUT_FIELDS})
 
 
 def note_output(memory: LineMemory, result: LineResult) -> None:
     """Remember the output of a line that has just run, and the earlier one if that differs."""
-    output = cast("LineResult", {name: value for name, value in result.items() if name in OUTPUT_FIELDS})
+    output = output_of(result)
     earlier = memory.pop("earlier", memory.get("output", output))
     memory["output"] = output
     if earlier != output:

@@ -70,7 +70,6 @@ class LineQueue:
         self.generation = 1
         self.replayed = 0
         self.failure = ""
-        self.is_overtaken = False
 
     def texts(self) -> list[str]:
         """Return the text of each line."""
@@ -83,6 +82,16 @@ class LineQueue:
     def executed(self) -> list[Entry]:
         """Return the entries that are done."""
         return [entry for entry in self.entries if entry["state"] == DONE]
+
+    def unfinished(self) -> list[Entry]:
+        """Return the entries that are running or about to run. There are none if the cluster has stopped."""
+        if self.failure or self.is_closed:
+            return []
+        return [entry for entry in self.entries if entry["state"] in (QUEUED, RUNNING)]
+
+    def is_replaying(self) -> bool:
+        """Return whether lines that have run before are running again, which may change their outputs and pulls."""
+        return any("output" in entry["memory"] or entry["memory"].get("pulls") for entry in self.unfinished())
 
     def publish(self) -> None:
         """Start a new revision, and wake the worker and the pages."""
@@ -139,7 +148,7 @@ class LineQueue:
     def _restart(self, replayed: int) -> None:
         """Start a new generation, which catches up by executing the first *replayed* lines."""
         self.generation += 1
-        self.replayed, self.failure, self.is_overtaken = replayed, "", False
+        self.replayed, self.failure = replayed, ""
         shared = self.entries[:replayed]
         if self.gossips or self.has_pulls or has_events(shared):
             self.entries[:replayed] = [ScriptLine.of(entry).new_entry() for entry in shared]

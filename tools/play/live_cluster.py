@@ -5,6 +5,7 @@ from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from functools import reduce
+from hashlib import sha256
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
@@ -151,6 +152,9 @@ class LiveCluster:
                 result["store"] = [[key, value[:MAX_VALUE_LENGTH]] for key, value in store]
                 if lengths := {at: len(value) for at, (_, value) in enumerate(store) if len(value) > MAX_VALUE_LENGTH}:
                     result["lengths"] = lengths
+        if "length" in result or "lengths" in result:
+            whole = answer.get("value", answer.get("store"))
+            result["digest"] = sha256(ascii(whole).encode()).hexdigest()
         if "timestamp" in answer:
             result["version"] = self._version(answer)
         return result

@@ -4,7 +4,7 @@ Every action in the page is a line of the script. This module applies the user's
 line_queue.py decides which lines must run again after a change, and script_worker.py executes them. From the changes
 in the entries, the page rebuilds the state of the cluster after any line.
 
-Any thread may call the public methods. Only `updates` and `close` wait for the worker.
+Any thread may call the public methods. Only `updates`, `save` and `close` wait for the worker.
 """
 
 from collections.abc import Sequence
@@ -13,14 +13,18 @@ from uuid import uuid4
 
 from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
-from tools.play import lessons, line_memory
-from tools.play.entries import DONE, Entry, ScriptUpdate
+from tools.play import lessons, line_memory, saved_script
+from tools.play.entries import DONE, Entry, SaveReply, ScriptUpdate
 from tools.play.lessons import HEADER
 from tools.play.line_queue import LineQueue, ScriptLine, has_events
 from tools.play.original_lesson import OriginalLesson
 from tools.play.place import is_same_lesson, stop_after_edit
+from tools.play.scratch_clusters import ScratchClusters
 from tools.play.script_worker import ScriptWorker
 from tools.play.undo_stack import ScriptSource, ScriptVersion, UndoStack
+
+SAVE_GRACE_SECONDS = 3.0
+"""How long Save waits for commands that run for the first time. On a slow link, one may take minutes."""
 
 
 class LiveScript:
@@ -44,10 +48,12 @@ class LiveScript:
         self._is_rewritten = False
         self._inserted: int | None = None
         self._branch: int | None = None
+        self._scratch_clusters = ScratchClusters()
         self._worker = ScriptWorker(self._queue, self._gossip_interval, lambda: self.is_watched)
 
     def close(self) -> None:
-        """Stop the cluster and wait until it is gone."""
+        """Stop all clusters and wait until they are gone."""
+        self._scratch_clusters.close()
         self._worker.close()
 
     # -- reading ---------------------------------------------------------------------------------------------
@@ -87,7 +93,6 @@ class LiveScript:
                 "gossip": queue.gossips,
                 "interval": 1000 * self._gossip_interval,
                 "header": self._header,
-                "overtaken": queue.is_overtaken,
                 "count": len(queue.entries),
                 "entries": {index: {**entry} for index, entry in enumerate(queue.entries) if entry["revision"] > seen},
             }
@@ -108,6 +113,25 @@ class LiveScript:
         if run is None:
             raise DaadkvsError("no cluster is running")
         run.report(path, title=title)
+
+    def save(self, token: str) -> SaveReply | None:
+        """Return the checked file of the script that *token* identifies, or None if another has been opened.
+
+        This waits for a replay in progress. The script may be changed meanwhile, and during the check.
+        """
+        queue = self._queue
+        with queue.changed:
+
+            def is_replaced() -> bool:
+                return self._source.token != token
+
+            queue.changed.wait_for(lambda: is_replaced() or not queue.unfinished(), SAVE_GRACE_SECONDS)
+            queue.changed.wait_for(lambda: is_replaced() or not queue.is_replaying())
+            if is_replaced():
+                return None
+            edition = self._edition
+            entries: list[Entry] = [{**entry, "memory": entry["memory"].copy()} for entry in queue.entries]
+        return {**saved_script.compose(entries, self._header, self._scratch_clusters.execute), "edition": edition}
 
     # -- changing the lines ----------------------------------------------------------------------------------
 
@@ -222,10 +246,11 @@ class LiveScript:
             if gossips != self._queue.gossips:
                 self._show(self._version()._replace(gossips=gossips))
 
-    def mark_saved(self) -> None:
-        """Record that the user has downloaded the script."""
+    def mark_saved(self, edition: int) -> None:
+        """Record that the user has downloaded an edition of the script. Any later change stays unsaved."""
         with self._queue.changed:
-            self._is_unsaved = False
+            if edition == self._edition:
+                self._is_unsaved = False
             self._queue.publish()
 
     def acknowledge(self) -> None:

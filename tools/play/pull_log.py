@@ -4,9 +4,6 @@ A pull reads its source at one moment and changes its target at a later one, but
 is placed where it arrived, or just before the source learnt something that the target then lacked, if that was earlier.
 No place may be right if the source changed and the target was then used, both while the pull was in flight.
 
-The traces leave two races open, which also count as overtaking. A printStore reads its server at some moment between
-the call and the answer. And a server traces a pull after logging it, so a kill between the two hides that pull.
-
 Times are nanoseconds on the monotonic clock, as in the traces.
 """
 
@@ -25,8 +22,6 @@ class PullLog:
     """Follows a run that executes one command at a time. Call its methods only between commands."""
 
     def __init__(self, folder: Path) -> None:
-        self.is_overtaken = False
-        """Whether a command may have overtaken a pull, so that a replay may not repeat their order."""
         self._folder = folder
         self._offsets: dict[Path, int] = defaultdict(int)
         self._lines: list[int] = []
@@ -35,8 +30,6 @@ class PullLog:
         self._command: LineResult = {}
         """The latest command, unless it has failed."""
         self._duration = range(0)
-        self._printing: int | None = None
-        """The server that is answering a printStore, as of the latest event."""
         self._kills: dict[int, int] = {}
         """When each dead server was killed."""
         self._contexts: dict[int, list[tuple[int, Context]]] = defaultdict(lambda: [(0, Context())])
@@ -71,14 +64,10 @@ class PullLog:
     def _add_event(self, server: int, event: tracing.TraceEvent) -> None:
         if event.name == "started":
             self._kills.pop(server, None)
-            recovered = unpack_delta(event.details["delta"], from_disk=True).writes
-            self.is_overtaken |= any(self._contexts[server][-1][1].not_covered(recovered))
         elif event.name == "learnt":
             self._add_pull(event.details["neighbour"], server, event)
         elif event.name == "called" and event.details["name"] == "print_store":
-            self._effects[-1], self._printing = event.time, server
-        elif event.name == "answer" and event.details["name"] == "print_store":
-            self._printing = None
+            self._effects[-1] = event.time
         elif event.name == "executed":  # a put or a get
             self._effects[-1] = event.time
             context = self._contexts[server][-1][1].copy()
@@ -101,7 +90,6 @@ class PullLog:
         limits = [at for at, _ in history[lacked : lacked + 1]] + [self._kills.get(source, event.time)]
         at = min(event.time, *limits) - 1
         latest_effect = self._effects[bisect(self._effects, event.time) - 1]
-        self.is_overtaken |= at < latest_effect or target == self._printing
         # A pull from the target may be placed just before this time, but must follow what it needs: the target's
         # earlier changes, and the command that may have created its link.
         self._contexts[target].append((max(at, changed_at + 2, latest_effect + 2), context))

@@ -148,7 +148,6 @@ class ScriptWorker:
             queue.update(entry, DONE, result)
             if result:
                 line_memory.note_output(entry["memory"], result)
-            queue.is_overtaken |= log is not None and log.is_overtaken
             for line, pulls in pulls_by_line.items():
                 memory = queue.entries[line]["memory"]
                 has_run_with_gossip = queue.gossips or "pulls" in memory

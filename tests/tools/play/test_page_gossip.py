@@ -1,5 +1,7 @@
 """What the page does with remembered gossip, and says about a replay."""
 
+import os
+import signal
 from pathlib import Path
 from typing import Any
 
@@ -7,16 +9,16 @@ import pytest
 from support.play_page import choose_file, edit, enter, expect, shown, texts
 from support.playing import PlayProcess
 
-from scripts.dev.driver import run
+from scripts.dev.driver import processes, run
 
 pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
-SAVED_TEXT = """() => new Promise((resolve) => {
+SAVED_TEXT = """(button) => new Promise((resolve) => {
     const create = URL.createObjectURL;
     URL.createObjectURL = (blob) => (resolve(blob.text()), create(blob));
-    save.onclick();
+    document.querySelector(button ?? "#save").click();
 })"""
-"""Presses Save, and returns the file. Firefox doesn't report its downloads."""
+"""Presses Save or another button, and returns the file. Firefox doesn't report its downloads."""
 
 
 def test_saved_script_prints_what_the_page_showed(page: Any, play: PlayProcess, tmp_path: Path) -> None:
@@ -66,3 +68,35 @@ def test_notice_names_the_line_and_both_answers(page: Any, play: PlayProcess) ->
         page.reload()
     page.click("#notice button:text('OK')")
     page.locator("#notice").wait_for(state="hidden")
+
+
+def test_warning_of_save_stays_until_it_is_dismissed(page: Any, play: PlayProcess) -> None:
+    os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
+    shown(page, len(play.do("put 10 k red", "stabilize", "printStore 2")))
+    warning = "line 11 (line 12 of the file) gives “k:red” instead of “error: server 2 is not running”"
+    page.click("#lines :text('k red')")
+    assert page.evaluate(SAVED_TEXT).splitlines()[10].startswith("#> Save: ")
+    expect(page, "#notice", warning)
+    page.click("#notice button:text('OK')")
+    page.locator("#notice p", has_text="Saved").wait_for(state="hidden")
+
+    page.keyboard.press("Escape")
+    shown(page, len(play.do("# unsaved")))
+    page.click("#open")
+    page.click("dialog button:text('New script')")
+    expect(page, "dialog", "Save your script first?")
+    assert page.evaluate(SAVED_TEXT, "dialog .main").endswith("printStore 2\n# unsaved\n")
+    page.locator("dialog").wait_for(state="hidden")
+    shown(page, 8)
+    enter(page, "put 10 k new")
+    shown(page, 9)
+    page.reload()
+    expect(page, "#notice", warning)
+
+
+def test_script_is_saved_without_the_server(page: Any, play: PlayProcess) -> None:
+    lines = [entry["text"] for entry in play.do("put 10 k red")]
+    shown(page, len(lines))
+    page.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
+    assert page.evaluate(SAVED_TEXT).splitlines() == lines
+    expect(page, "#notice", "could not be checked: no connection")

@@ -108,7 +108,7 @@ def test_command_stays_in_its_script(page: Any, play: PlayProcess) -> None:
         "**/news", lambda route: held.append(route) if route.request.post_data_json.get("wait") else route.fallback()
     )
     with page.expect_request("**/news"):
-        play.post("saved")
+        play.post("saved", edition=0)
     play.post("lesson", name="first-steps")
     lines = play.lines()
     enter(page, "put 10 k stray")

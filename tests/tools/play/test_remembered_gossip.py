@@ -13,8 +13,10 @@ from support.errors import not_running
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 from base.diagnostics import tracing
-from scripts.dev.driver import processes, run, wait_until
+from daadkvs import Run
+from scripts.dev.driver import processes, wait_until
 from tools.play.entries import DONE
+from tools.play.lessons import SAVE_NOTE
 
 pytestmark = pytest.mark.long
 
@@ -82,31 +84,30 @@ def why(entry: dict[str, Any]) -> str:
     return " ".join(entry.get("why") or entry["changes"][0]["why"])
 
 
-def printed(entries: Entries) -> str:
-    pairs = [[(one["key"], one["answer"])] if "answer" in one else one.get("store", []) for one in entries]
-    return "".join(f"{key}:{value}\n" for lines in pairs for key, value in lines)
-
-
-def saved(entries: Entries) -> str:
-    """Compose the text as the page does. test_page_gossip.py tests its button."""
-    return "".join(f"{one['text']}\n" + "".join(f"gossip {a} {b}\n" for a, b in pulls_of([one])) for one in entries)
-
-
 def outputs(entries: Entries) -> list[dict[str, Any]]:
     return [{name: entry[name] for name in ("answer", "store", "error") if name in entry} for entry in entries]
 
 
-def state(entries: Entries) -> dict[tuple[str, ...], Any]:
-    """Return the last reported siblings, sessions and clocks."""
-    found: dict[tuple[str, ...], Any] = {}
-    for change in (change for entry in entries for change in entry["changes"]):
-        for server, store in change.get("stores", {}).items():
-            found |= {("store", server, key): [version] for key, version in store.items()}
-        for server, store in change.get("siblings", {}).items():
-            found |= {("store", server, key): versions for key, versions in store.items()}
-        found |= {("write", version): clock for version, clock in change.get("clocks", {}).items()}
-        found |= {("node", node): clock for node, clock in change.get("node_clocks", {}).items()}
-    return found
+def assert_differences_are_named(saved: dict[str, Any], live: Entries) -> None:
+    """Run a saved file as it is, with its slow links. It must differ from the page in exactly the named lines."""
+    with Run(gossip_interval=0, trace=False) as cluster:
+        answers_of_file = cluster.script(saved["text"], check=False)
+    lines = saved["text"].splitlines()
+    commands = [(number, entry) for number, entry in enumerate(live, 1) if entry["type"] != "skipped"]
+    different = []
+    for answer in answers_of_file:
+        if lines[answer.line - 1].startswith("gossip"):  # a remembered pull; the user's are written in capitals
+            assert answer.type == "ok"
+            continue
+        number, entry = commands.pop(0)
+        store = dict(entry["store"]) if "store" in entry else None
+        if (answer.value or answer.error, answer.store) != (entry.get("answer", entry.get("error")), store):
+            different.append((number, answer.line))
+    assert not commands
+    assert [(one["line"], one["file_line"]) for one in saved["differences"]] == different
+    assert [number + 1 for number, line in enumerate(lines, 1) if line.startswith(SAVE_NOTE)] == [
+        file_line for _, file_line in different
+    ]
 
 
 def random_line(rng: Random, number: int, has_slow_links: bool) -> str:
@@ -121,7 +122,7 @@ def random_line(rng: Random, number: int, has_slow_links: bool) -> str:
         f"breakConnection {client} {one}": 1,
         f"killServer {one}": 1,
         f"joinServer {one}": 3,
-        f"gossip {one} {other}": 1,
+        f"GOSSIP {one} {other}": 1,
         "stabilize": 0.5,
         "# a comment": 1,
         f"shapeConnection {one} {other} 30ms": 4 * has_slow_links,
@@ -129,18 +130,20 @@ def random_line(rng: Random, number: int, has_slow_links: bool) -> str:
     return rng.choices([*weights], [*weights.values()])[0]
 
 
-def check_random_session(play: PlayProcess, seed: int, length: int = 40) -> bool:
-    """Return whether the session was repeated exactly. Only one with an overtaken pull may not be."""
+@pytest.mark.parametrize("seed", range(2))
+def test_random_session_is_repeated(seed: int, play: PlayProcess) -> None:
+    """A saved file and a replay give the same outputs as the session, except in the lines that they name."""
     rng = Random(seed)
     setup = [f"joinServer {server}" for server in SERVERS] + [f"joinClient {one} {one - 10}" for one in CLIENTS]
     write(play, *setup)
-    for number in range(length):
+    for number in range(40):
         play.do(random_line(rng, number, has_slow_links=seed % 2 == 1))
         time.sleep(rng.choice([0, 0.02, 0.06]))  # so that the next line comes before, during or after a round of gossip
     play.do(*(f"killServer {one}" for one in SERVERS))  # this ends all gossip; each server then shows what it had
-    live = play.do(*(f"{name} {one}" for one in SERVERS for name in ("joinServer", "killServer")))
-    is_overtaken = play.post("news", seen=0)["overtaken"]
+    live = play.do(*(f"{name} {one}" for one in SERVERS for name in ("joinServer", "printStore", "killServer")))
     assert pulls_of(live)
+    saved = play.save()
+    assert_differences_are_named(saved, live)
 
     play.do("# to be undone")
     replayed = act(play, "undo")
@@ -148,19 +151,11 @@ def check_random_session(play: PlayProcess, seed: int, length: int = 40) -> bool
         assert all(pull in pulls_of([old]) for pull in pulls_of([new]))
     before, after = outputs(live), outputs(replayed)
     assert changed(replayed) == {line: old for line, old in enumerate(before, 1) if old != after[line - 1]}
-    assert run(saved(live), "--gossip-interval", "0").stdout.decode() == printed(replayed)
-    is_exact = after == before and state(replayed) == state(live)
-    assert is_overtaken or (after, state(replayed)) == (before, state(live))
+    assert [*changed(replayed)] == [difference["line"] for difference in saved["differences"]]
 
     cut = rng.randrange(len(setup), len(live))
     assert outputs(play.do("printStore 0", after=cut))[:cut] == after[:cut]
     assert outputs(act(play, "undo")) == after
-    return is_exact
-
-
-@pytest.mark.parametrize("seed", range(2))
-def test_random_session_is_repeated(seed: int, play: PlayProcess) -> None:
-    check_random_session(play, seed)
 
 
 def test_replay_keeps_answers_and_lets_gossip_continue(play: PlayProcess) -> None:
@@ -257,7 +252,8 @@ def test_pull_belongs_before_its_source_has_learnt_more(play: PlayProcess) -> No
 def test_overtaken_pull_is_reported(play: PlayProcess) -> None:
     """Server 1 gets the first value after the second put and a get, which no `gossip` line can repeat."""
     live = overtake_pull(play, "put 10 k b", "get 11 k")
-    assert play.post("news", seen=0)["overtaken"]
+    (difference,) = play.save()["differences"]
+    assert (difference["line"], difference["shown"], difference["printed"]) == (len(live), "“k:ERR_KEY”", "“k:a”")
     play.do("# to be undone")
     entries = act(play, "undo")
     assert (answers(entries), changed(entries)) == (["a"], {len(live): {"answer": "ERR_KEY"}})

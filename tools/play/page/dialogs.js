@@ -65,10 +65,17 @@ export class Dialogs {
   async replaceScript(path, body) {
     const replace = () => this.submit(path, body);
     if (!(await this.script.isUnsaved())) return replace();
-    this.show("Save your script first?", element("p", {}, "It has changes that you have not saved."), [
-      button("Discard", replace),
-      button("Save", () => this.script.save().then(replace), { class: "main" }),
-    ]);
+    const message = element("p", { role: "status" }, "It has changes that you have not saved.");
+    const saveAndReplace = async () => {
+      message.textContent = "The script is being checked and saved…";
+      saveButton.disabled = true;
+      const isSaved = await this.script.save();
+      const isCancelled = !this.dialog.open || !message.isConnected;
+      if (isCancelled) return;
+      return isSaved ? replace() : this.close();
+    };
+    const saveButton = button("Save", saveAndReplace, { class: "main" });
+    this.show("Save your script first?", message, [button("Discard", replace), saveButton]);
   }
 
   showLessons() {

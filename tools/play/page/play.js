@@ -5,7 +5,7 @@ import { isFocusChosen } from "../../report/page/focus.js";
 import { abridged } from "../../report/page/omissions.js";
 import { Caption } from "./caption.js";
 import { ClockFormat } from "./clocks.js";
-import { bindControls, download, renderControls } from "./controls.js";
+import { bindControls, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
 import { bringToTop, button, byId, element, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
@@ -20,6 +20,7 @@ import { bindPresenterKeys } from "./presenter-keys.js";
 import { QUERIES, Queries } from "./queries.js";
 import { RefusedError, subscribe, updateFetcher } from "./requests.js";
 import { bindResultBar, renderResult } from "./result-bar.js";
+import { Saver } from "./saver.js";
 import { earlierOutputOf, isComment, outputOf, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
@@ -61,6 +62,8 @@ const playback = new Playback(timeline, {
 const fetchUpdate = updateFetcher(onUpdate);
 const sender = new Sender(timeline, playback, { status: () => status, catchUp: fetchUpdate });
 const send = sender.send.bind(sender);
+const saver = new Saver(timeline, sender, { status: () => status, redraw: scheduleRender, showFlash });
+const save = saver.save.bind(saver);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
@@ -140,14 +143,6 @@ function undo() {
 
 function redo() {
   return sender.move("redo");
-}
-
-async function save() {
-  await sender.settled();
-  download(timeline.savedText(status.header));
-  await send("saved");
-  const doubt = status.overtaken ? " A command overtook some gossip, so the file may print other answers." : "";
-  showFlash({ text: `Saved as script.txt.${doubt}` });
 }
 
 function toggleGossip() {
@@ -244,7 +239,7 @@ function scheduleRender() {
 
 function render() {
   isRenderDue = false;
-  renderNotices([branchNotice(), changeNotice(), currentNotice()]);
+  renderNotices([branchNotice(), changeNotice(), saver.notice(), currentNotice()]);
   if (isReplayHidden()) return;
   const view = currentView();
   const hasStep = Boolean(view.step);

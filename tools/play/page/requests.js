@@ -15,8 +15,8 @@ const keepDigits = (_, value, context) =>
   typeof value === "number" && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
 
 /** Posts a request and returns the reply. Throws RefusedError or ConnectionError. */
-export async function request(path, body = {}, controller = new AbortController()) {
-  const timer = setTimeout(() => controller.abort(), TIMEOUT_MS);
+export async function request(path, body = {}, { controller = new AbortController(), timeout = TIMEOUT_MS } = {}) {
+  const timer = setTimeout(() => controller.abort(), timeout);
   let reply;
   try {
     const response = await fetch(`/${path}`, {
@@ -46,7 +46,7 @@ async function redeemTicket() {
 export function updateFetcher(onUpdate) {
   let seen = 0;
   return async (wait = false, controller = undefined) => {
-    const update = await request("news", { seen, wait }, controller);
+    const update = await request("news", { seen, wait }, { controller });
     if (update.revision <= seen) return;
     seen = update.revision;
     onUpdate(update);

@@ -69,14 +69,6 @@ export class Timeline {
     return this.entries.map(({ text }) => `${text}\n`).join("");
   }
 
-  /** Returns the text to save. Remembered pulls become `gossip` lines, which need the `header`. */
-  savedText(header) {
-    const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
-    const lines = this.entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);
-    if (lines[0] !== header && this.entries.some(({ memory }) => memory.pulls)) lines.unshift(header);
-    return `${lines.join("\n")}\n`;
-  }
-
   /** Returns the index of a line's last frame. */
   endOf(line) {
     return this.frames.findLastIndex((frame) => frame.line <= line);

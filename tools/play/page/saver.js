@@ -1,0 +1,99 @@
+// Save: downloads the file that the server has composed and checked (see ../saved_script.py), and says what it found.
+
+import { abridged } from "../../report/page/omissions.js";
+import { download } from "./controls.js";
+import { ConnectionError, request } from "./requests.js";
+import { showFailure } from "./sender.js";
+import { viewState } from "./view-state.js";
+
+const SLOW_MS = 500; // a Save that takes longer is reported as in progress
+const TIMEOUT_MS = 300_000; // a replay over slow links can take minutes
+const MAX_DIFFERENCES = 3; // in the notice; the file has a comment for each
+const SAVE_NOTE = "#> Save: the next line gave "; // see ../saved_script.py
+const SAVED = "Saved as script.txt";
+
+export class Saver {
+  #pending = null; // the {edition, result} of the latest Save, while it is in progress
+  #isSlow = false;
+
+  /** `page` has the functions status, redraw and showFlash. */
+  constructor(timeline, sender, page) {
+    Object.assign(this, { timeline, sender, page });
+  }
+
+  /** Downloads the script, and returns whether it has. Other requests don't wait for this. */
+  async save() {
+    await this.sender.settled();
+    const { token, edition } = this.page.status();
+    if (this.#pending?.edition === edition) return this.#pending.result;
+    const pending = { edition, result: this.#download(token) };
+    this.#pending = pending;
+    const timer = setTimeout(() => this.#setSlow(true), SLOW_MS);
+    try {
+      return await pending.result;
+    } finally {
+      clearTimeout(timer);
+      if (this.#pending === pending) this.#pending = null;
+      this.#setSlow(false);
+    }
+  }
+
+  /** Returns the notice about Save, or null. A warning outlasts the script, until it is dismissed or a Save replaces it. */
+  notice() {
+    if (this.#isSlow) return { text: "Saving: the script is being checked…" };
+    if (!viewState.saveWarning) return null;
+    return { text: viewState.saveWarning, label: "OK", action: () => this.#warn(null) };
+  }
+
+  async #download(token) {
+    let saved;
+    const unchecked = this.#uncheckedText();
+    try {
+      saved = await request("save", { token }, { timeout: TIMEOUT_MS });
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) return showFailure(error.message);
+      saved = { text: unchecked, failure: error.message };
+    }
+    download(saved.text);
+    const warning = warningAbout(saved);
+    this.#warn(warning);
+    this.page.showFlash(warning ? null : { text: `${SAVED}.` });
+    if (saved.edition) await this.sender.replace("saved", { edition: saved.edition }).catch(() => {}); // it has the file
+    return true;
+  }
+
+  /** Returns the file as far as the page knows it, so that no work is lost with the server. */
+  #uncheckedText() {
+    const { header } = this.page.status();
+    const entries = this.timeline.entries.filter(({ plain }) => !plain.startsWith(SAVE_NOTE));
+    const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
+    const lines = entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);
+    if (lines[0] !== header && entries.some(({ memory }) => memory.pulls)) lines.unshift(header);
+    return `${lines.join("\n")}\n`;
+  }
+
+  #warn(text) {
+    viewState.saveWarning = text;
+    this.page.redraw();
+  }
+
+  #setSlow(isSlow) {
+    this.#isSlow = isSlow;
+    this.page.redraw();
+  }
+}
+
+/** Returns what the user must know about a `SavedScript` (see ../entries.py), or null if the file is right. */
+function warningAbout({ failure, differences, unfinished }) {
+  if (failure) return `${SAVED}, but its answers could not be checked: ${failure}.`;
+  const sentences = abridged(differences, MAX_DIFFERENCES, { show: describeDifference });
+  const parts = [];
+  if (differences.length) parts.push(`The file differs from the page: ${sentences.join("; ")}.`);
+  if (unfinished) parts.push(`Line ${unfinished} had not finished, so the file is unchecked from there on.`);
+  return parts.length ? `${SAVED}. ${parts.join(" ")}` : null;
+}
+
+function describeDifference({ line, file_line, shown, printed }) {
+  const there = file_line === line ? "" : ` (line ${file_line} of the file)`;
+  return `line ${line}${there} gives ${printed} instead of ${shown}`;
+}

@@ -1,0 +1,116 @@
+"""Composes the file that Save downloads, and checks it by running it.
+
+The file has the lines of the script, and a `gossip` line for each pull that background gossip made. No order of lines
+can repeat a pull that a command has overtaken, or a kill from outside. So the file runs in a scratch cluster, and
+each command that prints something else there than on the page gets a comment.
+
+These comments are notes (see lessons.py), so they are no part of a lesson's text. They cite no line number, and every
+Save replaces those of the previous one.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from base.system.display import printable
+from daadkvs import DaadkvsError
+from tools.play import lessons, line_memory
+from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineResult, SavedDifference, SavedScript
+from tools.play.lessons import HEADER, SAVE_NOTE
+
+MAX_OUTPUT_LENGTH = 80
+"""How many characters of an output a comment or the page's notice quotes."""
+
+Execute = Callable[[Sequence[str]], list[LineResult]]
+"""Returns the result of each line of a script. Raises DaadkvsError."""
+
+
+class _FileLine(NamedTuple):
+    text: str
+    index: int | None
+    """Its index in the script, or None for a remembered pull."""
+    has_run: bool
+
+
+def compose(entries: Sequence[Entry], header: str, execute: Execute) -> SavedScript:
+    """Return the file for a script, and where its output differs from the page's. A failed check is only reported."""
+    lines = _with_pulls(entries)
+    # A line can't affect an earlier one, and the page has no output for those that have yet to run.
+    executed = [line.text for line in lines if line.has_run]
+    try:
+        results, failure = execute(executed), ""
+    except DaadkvsError as error:
+        results, failure = [], str(error)
+    results += [{}] * (len(lines) - len(results))
+
+    texts = [header] if _needs_header(entries) else []
+    differences: list[SavedDifference] = []
+    for line, result in zip(lines, results, strict=True):
+        if line.index is None:
+            if "error" not in result:  # a replay skips an impossible pull too
+                texts.append(line.text)
+            continue
+        entry = entries[line.index]
+        if result and line_memory.output_of(result) != line_memory.output_of(entry):
+            shown, printed = _describe_both(entry, result)
+            texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
+            differences.append(
+                {"line": line.index + 1, "file_line": len(texts) + 1, "shown": shown, "printed": printed}
+            )
+        texts.append(line.text)
+    return {
+        "text": "".join(f"{text}\n" for text in texts),
+        "differences": differences,
+        "failure": failure,
+        "unfinished": _first_unfinished(entries),
+    }
+
+
+def _with_pulls(entries: Sequence[Entry]) -> list[_FileLine]:
+    """Return the script without an earlier Save's notes, and with the pulls of the run that the page shows."""
+    lines = []
+    for index, entry in enumerate(entries):
+        has_run = entry["state"] == DONE
+        if not entry["plain"].startswith(SAVE_NOTE):
+            lines.append(_FileLine(entry["text"], index, has_run))
+        if entry["state"] != WAITING:
+            for source, target in entry["memory"].get("pulls", ()):
+                lines.append(_FileLine(f"gossip {source} {target}", None, has_run))
+    return lines
+
+
+def _needs_header(entries: Sequence[Entry]) -> bool:
+    """Return whether the script has run with gossip, and doesn't yet say that its file must run without."""
+    has_run_with_gossip = any("pulls" in entry["memory"] for entry in entries)
+    return has_run_with_gossip and not entries[0]["plain"].startswith(HEADER)
+
+
+def _first_unfinished(entries: Sequence[Entry]) -> int | None:
+    for number, entry in enumerate(entries, 1):
+        if entry["state"] in (QUEUED, RUNNING) and lessons.is_command(entry["text"]):
+            return number
+    return None
+
+
+def _describe_both(one: LineResult, other: LineResult) -> tuple[str, str]:
+    """Quote two outputs on one line each. Long stores start at their first difference."""
+    rows, other_rows = _rows(one), _rows(other)
+    if max(len(", ".join(rows)), len(", ".join(other_rows))) > MAX_OUTPUT_LENGTH:
+        equal = 0
+        while equal < min(len(rows), len(other_rows)) and rows[equal] == other_rows[equal]:
+            equal += 1
+        if 0 < equal < max(len(rows), len(other_rows)):
+            rows, other_rows = ["…", *rows[equal:]], ["…", *other_rows[equal:]]
+    return _quote(rows), _quote(other_rows)
+
+
+def _rows(result: LineResult) -> list[str]:
+    if "error" in result:
+        return [f"error: {result['error']}"]
+    pairs = [[result["key"], result["answer"]]] if "answer" in result else result.get("store", [])
+    return [f"{printable(key, MAX_OUTPUT_LENGTH // 2, '…')}:{value}" for key, value in pairs]
+
+
+def _quote(rows: Sequence[str]) -> str:
+    if not rows:
+        return "no output"
+    return f"“{printable(', '.join(rows), MAX_OUTPUT_LENGTH, '…')}”"
