@@ -23,6 +23,7 @@ from mutants import (
     gossip,
     grading,
     persistence,
+    play,
     replication,
     runtime,
     siblings,
@@ -49,6 +50,7 @@ MUTANTS = [
     *explanations.MUTANTS,
     *checkers.MUTANTS,
     *grading.MUTANTS,
+    *play.MUTANTS,
 ]
 
 

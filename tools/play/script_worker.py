@@ -130,7 +130,7 @@ class ScriptWorker:
         start = time.monotonic_ns()
         (result,) = cluster.execute(index + 1, [entry["text"]])
         if self._log and result["type"] != "skipped":
-            self._log.add_command(index, result, start)
+            self._log.add_command(index, result, start, time.monotonic_ns())
         changes.append(cluster.observe())
         if pulls := entry["memory"].get("pulls"):
             changes.append(cluster.repeat(pulls))
