@@ -88,7 +88,8 @@ class PlayApi:
             case "/do":
                 self._insert(request)
             case "/write":
-                self.script.edit(_script_lines(_encode(request["text"])), _line_count(request.get("place")))
+                lines = _script_lines(_encode(request["text"]))
+                self.script.edit(lines, _line_count(request.get("place")), bool(request.get("is_at_question")))
             case "/save":
                 return self._save(request["token"])
             case "/saved":

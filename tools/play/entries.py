@@ -128,6 +128,8 @@ class Entry(LineResult):
     """Its usual spelling, by which the page recognizes it."""
     origin: int | None
     """Its index in the lesson, or None if it is not one of a lesson's own lines (see original_lesson.py)."""
+    is_typed: bool
+    """Whether the user added it as a command or a note, and not with Edit or Open (see typed_lines.py)."""
     state: int
     changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""

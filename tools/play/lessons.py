@@ -25,7 +25,7 @@ ANSWER = re.compile(r"answer\s*:\s*", re.IGNORECASE)
 DIRECTION = re.compile(r"#+\s*play\s*:", re.IGNORECASE)
 HEADER = "# Made with daadkvs play"
 NOTE = "#> "
-SAVE_NOTE = f"{NOTE}Save: the next line "
+SAVE_NOTE = f"{NOTE}Save: the next command "
 """The start of the notes that Save writes (see saved_script.py)."""
 EXERCISE = "# Exercise: "
 SOLUTION = "# A solution:"
@@ -127,9 +127,15 @@ def _read_exercises(name: str) -> list[Exercise]:
 
 
 def find_lesson(lines: Sequence[str]) -> Lesson | None:
-    """Return the lesson whose title heads a script, if any."""
+    """Return the bundled lesson that a script is a version of: it has the title, and most of the other text."""
     titles = [*map(comment_in, lines[:2])]
-    return next((lesson for lesson in catalogue().values() if f"# {lesson.title}" in titles), None)
+    for lesson in catalogue().values():
+        if f"# {lesson.title}" in titles:
+            text = {*map(text_in, lesson.lines[1:])} - {""}
+            kept = text.intersection(map(text_in, lines))
+            if 2 * len(kept) > len(text):
+                return lesson
+    return None
 
 
 def find_exercise(lines: Sequence[str]) -> Exercise | None:

@@ -29,11 +29,12 @@ class ScriptLine(NamedTuple):
     text: str
     origin: int | None = None
     memory: LineMemory | None = None
+    is_typed: bool = False
 
     @classmethod
     def of(cls, entry: Entry) -> ScriptLine:
         """Return the line of an entry. They share the memory, since a queued entry gets its own only later."""
-        return cls(entry["text"], entry["origin"], entry["memory"])
+        return cls(entry["text"], entry["origin"], entry["memory"], entry["is_typed"])
 
     def new_entry(self) -> Entry:
         """Return an entry that has yet to run, with a copy of the memory."""
@@ -41,6 +42,7 @@ class ScriptLine(NamedTuple):
             "text": self.text,
             "plain": lessons.plain(self.text),
             "origin": self.origin,
+            "is_typed": self.is_typed,
             "state": QUEUED,
             "changes": [],
             "memory": self.memory.copy() if self.memory else {},
@@ -167,5 +169,5 @@ def has_events(entries: Sequence[Entry]) -> bool:
 
 
 def _runs_alike(one: Entry, other: Entry) -> bool:
-    is_same_line = (one["text"], one["origin"]) == (other["text"], other["origin"])
+    is_same_line = all(one[field] == other[field] for field in ("text", "origin", "is_typed"))
     return is_same_line and one["memory"].get("pulls", []) == other["memory"].get("pulls", [])

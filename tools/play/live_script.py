@@ -7,18 +7,18 @@ in the entries, the page rebuilds the state of the cluster after any line.
 Any thread may call the public methods. Only `updates`, `save` and `close` wait for the worker.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from itertools import count
 from uuid import uuid4
 
 from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
-from tools.play import lessons, line_memory, saved_script
+from tools.play import lessons, line_memory, saved_script, typed_lines
 from tools.play.entries import DONE, Entry, SaveReply, ScriptUpdate
 from tools.play.lessons import HEADER
 from tools.play.line_queue import LineQueue, ScriptLine, has_events
 from tools.play.original_lesson import OriginalLesson
-from tools.play.place import is_same_lesson, stop_after_edit
+from tools.play.place import is_same_lesson, stop_after_edit, stop_at_answer
 from tools.play.scratch_clusters import ScratchClusters
 from tools.play.script_worker import ScriptWorker
 from tools.play.undo_stack import ScriptSource, ScriptVersion, UndoStack
@@ -129,9 +129,10 @@ class LiveScript:
             queue.changed.wait_for(lambda: is_replaced() or not queue.is_replaying())
             if is_replaced():
                 return None
-            edition = self._edition
+            edition, lesson = self._edition, self._source.lesson
             entries: list[Entry] = [{**entry, "memory": entry["memory"].copy()} for entry in queue.entries]
-        return {**saved_script.compose(entries, self._header, self._scratch_clusters.execute), "edition": edition}
+        saved = saved_script.compose(entries, lesson, self._header, self._scratch_clusters.execute)
+        return {**saved, "edition": edition}
 
     # -- changing the lines ----------------------------------------------------------------------------------
 
@@ -149,32 +150,44 @@ class LiveScript:
             elif not file_name and not lessons.is_lesson(lines):
                 lines = [self._header, *lines]
             self._begin_change()
-            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines))
+            typed = typed_lines.in_file(lines)
+            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines, typed))
             self._is_unsaved = False
             if queue.entries:
                 queue.clear()
-            self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
+            self._rewrite(lines, typed, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
             if has_header and queue.gossips:
                 for entry in queue.entries:
                     entry["memory"]["pulls"] = []
 
-    def edit(self, lines: Sequence[str], place: int | None = None) -> None:
-        """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended."""
+    def edit(self, lines: Sequence[str], place: int | None = None, is_at_question: bool = False) -> None:
+        """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended.
+
+        Unless the user *is_at_question*, the lesson also stops before a step that is new.
+        """
         queue = self._queue
         with queue.changed:
             old = queue.texts()
-            if place is not None and lessons.is_lesson(lines) and not is_same_lesson(old, lines, queue.released):
+            keeps_place = place is not None and lessons.is_lesson(lines)
+            if keeps_place and not is_same_lesson(old, lines, queue.released):
                 self.open(lines, self.file_name)
                 self._is_unsaved = True
                 return
+            old_typed = {index for index, entry in enumerate(queue.entries) if entry["is_typed"]}
+            typed = typed_lines.after_edit(old, old_typed, lines)
             if lines != old:
                 self._begin_change()
-                self._source = self._source._replace(lesson=OriginalLesson(lines))
-            if place is not None and lessons.is_lesson(lines):
-                self._rewrite(lines, stop_after_edit(old, lines, min(place, queue.released)))
-                queue.replayed = queue.released
+                self._source = self._source._replace(lesson=OriginalLesson(lines, typed))
+            if place is None or not keeps_place:
+                self._rewrite(lines, typed, len(lines))
+                return
+            place = min(place, queue.released)
+            if is_at_question:
+                stop = stop_after_edit(old, lines, place)
             else:
-                self._rewrite(lines, len(lines))
+                stop = stop_at_answer(old, lines, place, old_typed, typed)
+            self._rewrite(lines, typed, stop)
+            queue.replayed = queue.released
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
@@ -184,7 +197,7 @@ class LiveScript:
             if after is not None and after < queue.released:
                 self._begin_change()
                 self._inserted = self._branch = after
-                queue.splice(after, len(queue.entries), [*map(ScriptLine, lines)], after + len(lines))
+                queue.splice(after, len(queue.entries), _as_typed(lines), after + len(lines))
             else:
                 if lines:
                     self._begin_change()
@@ -294,9 +307,15 @@ class LiveScript:
 
     def _run_next(self, lines: Sequence[str]) -> None:
         self._inserted = place = self._queue.released
-        self._queue.splice(place, place, [*map(ScriptLine, lines)], place + len(lines))
+        self._queue.splice(place, place, _as_typed(lines), place + len(lines))
 
-    def _rewrite(self, lines: Sequence[str], released: int) -> None:
+    def _rewrite(self, texts: Sequence[str], typed: Container[int], released: int) -> None:
         self._is_rewritten = True
-        memories = line_memory.after_edit(self._queue.entries, lines)
-        self._queue.replace_all([*map(ScriptLine, lines, self._source.lesson.origins(lines), memories)], released)
+        origins = self._source.lesson.origins(texts, typed)
+        memories = line_memory.after_edit(self._queue.entries, texts)
+        lines = [ScriptLine(text, origins[index], memories[index], index in typed) for index, text in enumerate(texts)]
+        self._queue.replace_all(lines, released)
+
+
+def _as_typed(texts: Sequence[str]) -> list[ScriptLine]:
+    return [ScriptLine(text, is_typed=True) for text in texts]

@@ -4,7 +4,7 @@ A lesson's text is prose, so nothing can check it against another run. Any diffe
 therefore counts, whether or not it has changed what is printed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from difflib import SequenceMatcher
 
 from tools.play import lessons
@@ -15,26 +15,31 @@ from tools.play.outline import Outline, read_outline
 class OriginalLesson:
     """The lines of a lesson. The *origin* of a line of the script is its index here, or None if the user added it."""
 
-    def __init__(self, script: Sequence[str]) -> None:
+    def __init__(self, script: Sequence[str], typed: Container[int] = ()) -> None:
         """Find the lesson in a script that is being opened or edited. It has no lines if the script is not a lesson.
 
         A script with exactly the text of a bundled lesson is that lesson, though the user may have changed its
-        commands. Any other is the user's own, as it is written.
+        commands. Any other is the user's own, as it is written, except for the lines with an index in *typed*.
         """
-        self.lines = script if lessons.is_lesson(script) else []
         bundled = lessons.find_lesson(script)
+        self.lines: Sequence[str] = []
+        self.is_bundled = False
         if bundled and _text(script) == _text(bundled.lines):
-            self.lines = bundled.lines
+            self.lines, self.is_bundled = bundled.lines, True
+        elif lessons.is_lesson(script):
+            self.lines = [line for index, line in enumerate(script) if index not in typed]
         self.allows_gossip = bundled is not None and bundled.name in lessons.WITH_GOSSIP
         self._plain = [*map(lessons.plain, self.lines)]
 
-    def origins(self, script: Sequence[str]) -> list[int | None]:
-        """Return the origin of each line of a script."""
+    def origins(self, script: Sequence[str], typed: Container[int]) -> list[int | None]:
+        """Return the origin of each line of a script. A typed line has none, even if the lesson has an equal one."""
         origins: list[int | None] = [None] * len(script)
         if self.lines:
-            matcher = SequenceMatcher(None, self._plain, [*map(lessons.plain, script)])
+            candidates = [index for index in range(len(script)) if index not in typed]
+            matcher = SequenceMatcher(None, self._plain, [lessons.plain(script[index]) for index in candidates])
             for origin, start, size in matcher.get_matching_blocks():
-                origins[start : start + size] = range(origin, origin + size)
+                for offset in range(size):
+                    origins[candidates[start + offset]] = origin + offset
         return origins
 
     def outline(self, entries: Sequence[Entry]) -> Outline:

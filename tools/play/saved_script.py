@@ -2,20 +2,25 @@
 
 The file has the lines of the script, and a `gossip` line for each pull that background gossip made. No order of lines
 can repeat a pull that a command has overtaken, or a kill from outside. So the file runs in a scratch cluster, and
-each command that prints something else there than on the page gets a comment.
+each command that prints something else there than on the page gets a comment. In a user's own lesson, so does each
+command that was added to it, which then still counts as a change when the file is opened (see typed_lines.py).
 
 These comments are notes (see lessons.py), so they are no part of a lesson's text. They cite no line number, and every
 Save replaces those of the previous one.
 """
 
 from collections.abc import Callable, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from base.system.display import printable
 from daadkvs import DaadkvsError
-from tools.play import lessons, line_memory
+from tools.play import lessons
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineResult, SavedDifference, SavedScript
 from tools.play.lessons import HEADER, SAVE_NOTE
+from tools.play.line_memory import output_of
+from tools.play.original_lesson import OriginalLesson
+from tools.play.typed_lines import TYPED_NOTE
 
 MAX_OUTPUT_LENGTH = 80
 """How many characters of an output a comment or the page's notice quotes."""
@@ -29,32 +34,28 @@ class _FileLine(NamedTuple):
     index: int | None
     """Its index in the script, or None for a remembered pull."""
     has_run: bool
+    is_added: bool
+    """Whether it is a typed command or a pull, which a lesson's author has not written."""
 
 
-def compose(entries: Sequence[Entry], header: str, execute: Execute) -> SavedScript:
+def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execute: Execute) -> SavedScript:
     """Return the file for a script, and where its output differs from the page's. A failed check is only reported."""
     lines = _with_pulls(entries)
-    # A line can't affect an earlier one, and the page has no output for those that have yet to run.
-    executed = [line.text for line in lines if line.has_run]
-    try:
-        results, failure = execute(executed), ""
-    except DaadkvsError as error:
-        results, failure = [], str(error)
-    results += [{}] * (len(lines) - len(results))
-
+    results, failure = _check(lines, execute)
+    marks_additions = bool(lesson.lines) and not lesson.is_bundled
     texts = [header] if _needs_header(entries) else []
     differences: list[SavedDifference] = []
-    for line, result in zip(lines, results, strict=True):
-        if line.index is None:
-            if "error" not in result:  # a replay skips an impossible pull too
-                texts.append(line.text)
+    for line, result in zip_longest(lines, results):
+        is_pull = line.index is None
+        if is_pull and result and "error" in result:  # a replay skips an impossible pull too
             continue
-        entry = entries[line.index]
-        if result and line_memory.output_of(result) != line_memory.output_of(entry):
-            shown, printed = _describe_both(entry, result)
+        if marks_additions and line.is_added:
+            texts.append(TYPED_NOTE)
+        if not is_pull and result and output_of(result) != output_of(entries[line.index]):
+            shown, printed = _describe_both(entries[line.index], result)
             texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
             differences.append(
-                {"line": line.index + 1, "file_line": len(texts) + 1, "shown": shown, "printed": printed}
+                SavedDifference(line=line.index + 1, file_line=len(texts) + 1, shown=shown, printed=printed)
             )
         texts.append(line.text)
     return {
@@ -65,16 +66,28 @@ def compose(entries: Sequence[Entry], header: str, execute: Execute) -> SavedScr
     }
 
 
+def _check(lines: Sequence[_FileLine], execute: Execute) -> tuple[list[LineResult], str]:
+    """Return the results of the lines that the page has an output for, or else why there are none.
+
+    Those are the first lines of the file, and the later ones can't affect them.
+    """
+    try:
+        return execute([line.text for line in lines if line.has_run]), ""
+    except DaadkvsError as error:
+        return [], str(error)
+
+
 def _with_pulls(entries: Sequence[Entry]) -> list[_FileLine]:
     """Return the script without an earlier Save's notes, and with the pulls of the run that the page shows."""
     lines = []
     for index, entry in enumerate(entries):
         has_run = entry["state"] == DONE
         if not entry["plain"].startswith(SAVE_NOTE):
-            lines.append(_FileLine(entry["text"], index, has_run))
+            is_added = entry["is_typed"] and lessons.is_command(entry["text"])
+            lines.append(_FileLine(entry["text"], index, has_run, is_added))
         if entry["state"] != WAITING:
             for source, target in entry["memory"].get("pulls", ()):
-                lines.append(_FileLine(f"gossip {source} {target}", None, has_run))
+                lines.append(_FileLine(f"gossip {source} {target}", None, has_run, is_added=True))
     return lines
 
 

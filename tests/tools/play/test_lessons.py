@@ -14,7 +14,7 @@ from checking.outcomes.analysis import outcomes
 from checking.outcomes.forcing import forcing_script
 from scripts.dev.driver import processes, run, wait_until
 from tools.play.goals import GOALS, find_missing_part
-from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
+from tools.play.lessons import LET_GOSSIP, catalogue, find_name, first_stop
 from tools.play.live_script import LiveScript
 
 EXERCISES = {f"{name}/{one.number + 1}": one for name, lesson in catalogue().items() for one in lesson.exercises}
@@ -190,6 +190,30 @@ def test_text_that_the_user_wrote_is_the_lesson(start: str, play: PlayProcess) -
         play.post("undo")
     play.post("restore-lesson", place=len(play.lines()))
     assert play.lines() == longer
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["own", "bundled"])
+def test_typed_command_stays_a_change_in_a_saved_file(name: str, play: PlayProcess) -> None:
+    own = ["joinServer 0", "joinClient 10 0", "", "# Is it there?", "get 10 k", "# Answer: no."]
+    lines = own if name == "own" else catalogue()["1-partition"].lines
+    open_file(play, lines, 0)
+    play.do("put 10 k typed")
+    saved = play.save()["text"]
+    open_file(play, saved.splitlines(), 1)
+    assert deviations(play) == {"commands": "put 10 k typed"}
+    assert play.save()["text"] == saved
+    play.post("write", text=f"{saved}# A closing comment.")
+    assert deviations(play) == {"commands": "put 10 k typed"}
+    play.post("restore-lesson", place=0)
+    assert play.lines() == [*lines, "# A closing comment."]
+
+
+@pytest.mark.parametrize("name", catalogue())
+def test_title_alone_makes_no_bundled_lesson(name: str) -> None:
+    lines = catalogue()[name].lines
+    assert find_name([*lines, "# A closing comment."]) == name
+    assert find_name([lines[0], "joinServer 0", "# What now?", "printStore 0", "# Answer: nothing."]) is None
 
 
 @pytest.mark.long

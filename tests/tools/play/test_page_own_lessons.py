@@ -90,6 +90,21 @@ def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
     assert page.is_disabled("#go-back")
 
 
+def test_edit_hides_no_change_and_reveals_no_answer(page: Any, play: PlayProcess) -> None:
+    edit(page, "\n".join(play.lines()), FIRST + SECOND)
+    run_step(page)
+    move(page, play, "#go-on")
+    shown(page, len(play.do("put 5 k demo")))
+    answer = move(page, play, "#go-on")
+    assert answer[1] == "answer: v."
+    edit(page, "# Summary", "# And j?\nget 5 j\n# Answer: ERR_KEY.\n\n# Summary")
+    expect(page, "#topic", "step 2 of 3")
+    shown(page, len(play.until_done()))
+    assert texts(page, "#sentence, #go-on") == answer[1:]
+    assert "your changes" in page.inner_text("#deviation")
+    assert move(page, play, "#go-on") == ["My lesson · step 3 of 3", "And j?", "Run"]
+
+
 def test_slip_is_named_until_it_is_corrected(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     text = FIRST + "# Play: show clock\n" + SECOND
     open_file(page, play, tmp_path / "mine.txt", text.replace("\n", " \r\n").encode("utf-8-sig"))

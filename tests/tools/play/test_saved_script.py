@@ -16,6 +16,7 @@ from scripts.dev.driver import run, wait_until
 from tools.play.entries import DONE, WAITING
 from tools.play.lessons import HEADER, SAVE_NOTE, catalogue, is_command
 from tools.play.line_queue import ScriptLine
+from tools.play.original_lesson import OriginalLesson
 from tools.play.outline import read_outline
 from tools.play.saved_script import compose
 from tools.play.scratch_clusters import ScratchClusters
@@ -23,6 +24,7 @@ from tools.play.scratch_clusters import ScratchClusters
 pytestmark = pytest.mark.long
 
 PAIR = ("joinServer 0", "joinServer 1", "joinClient 10 0", "joinClient 11 1")
+NO_LESSON = OriginalLesson([])
 
 
 def line(text: str, pulls: list[tuple[int, int]] | None = None, **fields: Any) -> Any:
@@ -33,7 +35,7 @@ def line(text: str, pulls: list[tuple[int, int]] | None = None, **fields: Any) -
 
 def save(*entries: Any) -> Any:
     with closing(ScratchClusters()) as clusters:
-        return compose([*map(line, PAIR), *entries], HEADER, clusters.execute)
+        return compose([*map(line, PAIR), *entries], NO_LESSON, HEADER, clusters.execute)
 
 
 def test_difference_is_named_at_its_line() -> None:
@@ -53,10 +55,10 @@ def test_difference_is_named_at_its_line() -> None:
         "shapeConnection 10 0 60s",
         "put 10 k a\x1b\u2028b",
         "gossip 0 1",
-        f"#> Save: the next line gave “k:ERR_KEY” on the page, but gives {answer} in this file",
+        f"#> Save: the next command gave “k:ERR_KEY” on the page, but gives {answer} in this file",
         "get 11 k",
         "get 11 j",
-        f"#> Save: the next line gave no output on the page, but gives {error} in this file",
+        f"#> Save: the next command gave no output on the page, but gives {error} in this file",
         "printStore 7",
         "printStore 1",
         "",
@@ -99,7 +101,7 @@ def test_comments_leave_a_lesson_as_it_is() -> None:
 def test_failed_check_still_gives_the_file() -> None:
     clusters = ScratchClusters()
     clusters.close()
-    saved = compose([*map(line, PAIR), line("put 10 k a", [(0, 1)])], HEADER, clusters.execute)
+    saved = compose([*map(line, PAIR), line("put 10 k a", [(0, 1)])], NO_LESSON, HEADER, clusters.execute)
     assert saved["text"].splitlines() == [HEADER, *PAIR, "put 10 k a", "gossip 0 1"]
     assert saved["failure"] == "play is stopping"
 

@@ -118,8 +118,7 @@ export class Dialogs {
     const original = editor.value;
     const run = () => {
       if (!this.hasDraft()) return this.close();
-      if (replaced === this.script.text())
-        return this.submit("write", { text: editor.value, place: this.script.place() });
+      if (replaced === this.script.text()) return this.submit("write", { text: editor.value, ...this.script.place() });
       replaced = this.script.text();
       this.error.textContent = "The script has changed since you opened the editor. Press Run again to replace it.";
     };

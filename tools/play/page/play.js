@@ -67,7 +67,7 @@ const save = saver.save.bind(saver);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
-  place: () => caption.place.linesPassed,
+  place: placeForEdit,
   isUnsaved: () => sender.settled().then(() => status.unsaved),
   lesson: () => status.name,
   replace: sender.replace.bind(sender),
@@ -108,6 +108,12 @@ async function restoreLesson() {
   if (isRestored) selectKey(null);
   if (isRestored && earlierLine !== null) caption.place.returnTo(step);
   byId("narration").focus({ preventScroll: true }); // the button is gone
+}
+
+/** Returns the user's place in a lesson, as fields of the request "write". */
+function placeForEdit() {
+  const { linesPassed, read } = caption.place;
+  return { place: linesPassed, is_at_question: read.dismissed >= read.reached };
 }
 
 /** Runs the next step of a lesson. Until the server has answered, the button still says Run, and must not run another. */

@@ -9,7 +9,7 @@ import { viewState } from "./view-state.js";
 const SLOW_MS = 500; // a Save that takes longer is reported as in progress
 const TIMEOUT_MS = 300_000; // a replay over slow links can take minutes
 const MAX_DIFFERENCES = 3; // in the notice; the file has a comment for each
-const SAVE_NOTE = "#> Save: the next line gave "; // see ../saved_script.py
+const SAVE_NOTE = "#> Save: the next command gave "; // see ../saved_script.py
 const SAVED = "Saved as script.txt";
 
 export class Saver {
