@@ -18,7 +18,7 @@ import threading
 from collections.abc import Sequence
 from typing import NamedTuple, cast
 
-from tools.play import lessons
+from tools.play import lessons, line_memory
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineMemory, LineResult
 from tools.play.live_cluster import PlayRun
 
@@ -63,7 +63,7 @@ class LineQueue:
         self.has_gossip_steps = False
         """Whether a lesson leaves the work of a `stabilize` to gossip."""
         self.has_pulls = False
-        """Whether the cluster repeats pulls although gossip is off."""
+        """Whether the cluster replays gossip although the switch is off."""
         self.run: PlayRun | None = None
         """The worker's cluster."""
         self.is_closed = False
@@ -122,7 +122,7 @@ class LineQueue:
         new = [line.new_entry() for line in lines]
         script = [*self.entries[:start], *new, *self.entries[end:]]
         has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
-        has_pulls = not self.gossips and any(entry["memory"].get("pulls") for entry in script)
+        has_pulls = not self.gossips and any(map(line_memory.needs_gossip, script))
         needs_other_gossip = (has_gossip_steps, has_pulls) != (self.has_gossip_steps, self.has_pulls)
         self.has_gossip_steps, self.has_pulls = has_gossip_steps, has_pulls
         is_outdated = any(entry["state"] >= RUNNING for entry in self.entries[start:end])

@@ -97,9 +97,10 @@ class ScriptWorker:
                     return
                 entry = queue.entries[done] if done < queue.released else None
                 repeats_pulls = entry is not None and self._repeats_pulls(done)
+                had_gossip = entry is None or entry["memory"].get("had_gossip", True)
                 if entry:
                     queue.update(entry, RUNNING, {})
-            if resumed := cluster.set_replaying(repeats_pulls):
+            if resumed := cluster.set_replaying(repeats_pulls, had_gossip):
                 self._record(done - 1, {}, [resumed])
             # Gossip that came before a line must not be attributed to it.
             should_observe = queue.gossips if entry else self._is_watched()
@@ -148,6 +149,7 @@ class ScriptWorker:
             queue.update(entry, DONE, result)
             if result:
                 line_memory.note_output(entry["memory"], result)
+                entry["memory"].setdefault("had_gossip", queue.gossips or self._repeats_pulls(index))
             for line, pulls in pulls_by_line.items():
                 memory = queue.entries[line]["memory"]
                 has_run_with_gossip = queue.gossips or "pulls" in memory
