@@ -10,7 +10,6 @@ Save replaces those of the previous one.
 """
 
 from collections.abc import Callable, Sequence
-from itertools import zip_longest
 from typing import NamedTuple
 
 from base.system.display import printable
@@ -30,33 +29,38 @@ Execute = Callable[[Sequence[str]], list[LineResult]]
 
 
 class _FileLine(NamedTuple):
+    """A line of the script, or one of the remembered pulls after it."""
+
     text: str
-    index: int | None
-    """Its index in the script, or None for a remembered pull."""
-    has_run: bool
-    is_added: bool
-    """Whether it is a typed command or a pull, which a lesson's author has not written."""
+    entry: Entry
+    number: int
+    """The entry's line number on the page."""
+    is_pull: bool = False
+
+    @property
+    def is_added(self) -> bool:
+        """Whether it is a command that a lesson's author has not written."""
+        return self.is_pull or (self.entry["is_typed"] and lessons.is_command(self.text))
 
 
 def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execute: Execute) -> SavedScript:
     """Return the file for a script, and where its output differs from the page's. A failed check is only reported."""
     lines = _with_pulls(entries)
     results, failure = _check(lines, execute)
-    marks_additions = bool(lesson.lines) and not lesson.is_bundled
+    is_own_lesson = bool(lesson.lines) and not lesson.is_bundled
     texts = [header] if _needs_header(entries) else []
     differences: list[SavedDifference] = []
-    for line, result in zip_longest(lines, results):
-        is_pull = line.index is None
-        if is_pull and result and "error" in result:  # a replay skips an impossible pull too
+    for line, result in zip(lines, results, strict=True):
+        is_impossible_pull = line.is_pull and "error" in result
+        if is_impossible_pull:  # a replay skips it too
             continue
-        if marks_additions and line.is_added:
+        if is_own_lesson and line.is_added:
             texts.append(TYPED_NOTE)
-        if not is_pull and result and output_of(result) != output_of(entries[line.index]):
-            shown, printed = _describe_both(entries[line.index], result)
+        is_compared = bool(result) and not line.is_pull
+        if is_compared and output_of(result) != output_of(line.entry):
+            shown, printed = _describe_both(line.entry, result)
             texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
-            differences.append(
-                SavedDifference(line=line.index + 1, file_line=len(texts) + 1, shown=shown, printed=printed)
-            )
+            differences.append({"line": line.number, "file_line": len(texts) + 1, "shown": shown, "printed": printed})
         texts.append(line.text)
     return {
         "text": "".join(f"{text}\n" for text in texts),
@@ -67,27 +71,28 @@ def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execu
 
 
 def _check(lines: Sequence[_FileLine], execute: Execute) -> tuple[list[LineResult], str]:
-    """Return the results of the lines that the page has an output for, or else why there are none.
+    """Return each line's result, which is empty if it was not executed, and the reason if the check has failed.
 
-    Those are the first lines of the file, and the later ones can't affect them.
+    Only the lines that are done on the page are executed. They come first, so the others can't affect them.
     """
+    results: list[LineResult] = [{} for _ in lines]
+    done = [line.text for line in lines if line.entry["state"] == DONE]
     try:
-        return execute([line.text for line in lines if line.has_run]), ""
+        results[: len(done)] = execute(done)
     except DaadkvsError as error:
-        return [], str(error)
+        return results, str(error)
+    return results, ""
 
 
 def _with_pulls(entries: Sequence[Entry]) -> list[_FileLine]:
     """Return the script without an earlier Save's notes, and with the pulls of the run that the page shows."""
     lines = []
-    for index, entry in enumerate(entries):
-        has_run = entry["state"] == DONE
+    for number, entry in enumerate(entries, 1):
         if not entry["plain"].startswith(SAVE_NOTE):
-            is_added = entry["is_typed"] and lessons.is_command(entry["text"])
-            lines.append(_FileLine(entry["text"], index, has_run, is_added))
+            lines.append(_FileLine(entry["text"], entry, number))
         if entry["state"] != WAITING:
             for source, target in entry["memory"].get("pulls", ()):
-                lines.append(_FileLine(f"gossip {source} {target}", None, has_run, is_added=True))
+                lines.append(_FileLine(f"gossip {source} {target}", entry, number, is_pull=True))
     return lines
 
 
