@@ -17,6 +17,7 @@ time, and the results of a replaced cluster are discarded.
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 from daadkvs import DaadkvsError
 from tools.play import line_memory
@@ -37,6 +38,8 @@ class ScriptWorker:
         self._queue = queue
         self._gossip_interval = gossip_interval
         self._is_watched = is_watched
+        self._closer = ThreadPoolExecutor()
+        """Stops replaced clusters, so that the next one need not wait."""
         # These belong to the current cluster.
         self._generation = 0
         self._log: PullLog | None = None
@@ -44,13 +47,14 @@ class ScriptWorker:
         self._thread.start()
 
     def close(self) -> None:
-        """Stop the cluster and wait until it is gone."""
+        """Stop the cluster, and wait until it and all earlier ones are gone."""
         with self._queue.changed:
             self._queue.is_closed = True
             self._queue.changed.notify_all()
             if self._queue.run:
                 self._queue.run.close()
         self._thread.join()
+        self._closer.shutdown()
 
     def _work(self) -> None:
         """Run one cluster after another. One that fails is replaced only when the script changes."""
@@ -81,7 +85,7 @@ class ScriptWorker:
             self._log = PullLog(run.trace) if remembers_pulls else None
             self._execute_lines(LiveCluster(run, interval, is_paused))
         finally:
-            threading.Thread(target=run.close).start()  # the next cluster need not wait
+            self._closer.submit(run.close)
 
     def _execute_lines(self, cluster: LiveCluster) -> None:
         queue = self._queue
