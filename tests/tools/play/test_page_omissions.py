@@ -8,9 +8,9 @@ from support.playing import PlayProcess
 from tools.play.lessons import catalogue
 
 
-def load(page: Any, play: PlayProcess, *lines: str, title: str = "") -> None:
+def load(page: Any, play: PlayProcess, *lines: str) -> None:
     """Open a script that is too long to be animated."""
-    play.post("write", text="\n".join([f"# {title}", *["#"] * 50, *lines]))
+    play.post("write", text="\n".join([*["#"] * 51, *lines]))
     shown(page, len(play.until_done()))
 
 
@@ -51,5 +51,7 @@ def test_long_clock_and_folded_lines(page: Any, play: PlayProcess) -> None:
 
 def test_log_on_disk(page: Any, play: PlayProcess) -> None:
     puts = (f"put 5 k v{number}" for number in range(6))
-    load(page, play, "joinServer 0", "joinClient 5 0", *puts, title=catalogue()["4-revival"].title)
+    text = [line for line in catalogue()["4-revival"].lines if line.startswith("#")]  # this lesson shows the disks
+    play.post("write", text="\n".join([*text, "joinServer 0", "joinClient 5 0", *puts]))
+    shown(page, len(play.until_done()))
     assert texts(page, ".disk .record") == ["… 4 more", "k: v4", "k: v5"]
