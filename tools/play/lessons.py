@@ -15,6 +15,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
+from base.formats.commands import Command
 from base.system.display import capital
 from base.system.text import is_blank_or_comment, stripped
 from control.language import grammar
@@ -24,6 +25,8 @@ ANSWER = re.compile(r"answer\s*:\s*", re.IGNORECASE)
 DIRECTION = re.compile(r"#+\s*play\s*:", re.IGNORECASE)
 HEADER = "# Made with daadkvs play"
 NOTE = "#> "
+SAVE_NOTE = f"{NOTE}Save: the next command "
+"""The start of the notes that Save writes (see saved_script.py)."""
 EXERCISE = "# Exercise: "
 SOLUTION = "# A solution:"
 LET_GOSSIP = "# Play: let gossip do the work of stabilize"
@@ -124,9 +127,15 @@ def _read_exercises(name: str) -> list[Exercise]:
 
 
 def find_lesson(lines: Sequence[str]) -> Lesson | None:
-    """Return the lesson whose title heads a script, if any."""
+    """Return the bundled lesson that a script is a version of: it has the title, and most of the other text."""
     titles = [*map(comment_in, lines[:2])]
-    return next((lesson for lesson in catalogue().values() if f"# {lesson.title}" in titles), None)
+    for lesson in catalogue().values():
+        if f"# {lesson.title}" in titles:
+            text = {*map(text_in, lesson.lines[1:])} - {""}
+            kept = text.intersection(map(text_in, lines))
+            if 2 * len(kept) > len(text):
+                return lesson
+    return None
 
 
 def find_exercise(lines: Sequence[str]) -> Exercise | None:
@@ -228,8 +237,13 @@ def comment_in(line: str) -> str:
 
 def plain(line: str) -> str:
     """Return the usual spelling of a line, so that the page needs no grammar of its own."""
-    try:
-        command = grammar.parse(line.encode())
-    except grammar.CommandError:
-        command = None
+    command = parse_command(line)
     return (command.line if command else stripped(line.encode())).decode()
+
+
+def parse_command(line: str) -> Command | None:
+    """Return the command in a line, or None if it has no valid one."""
+    try:
+        return grammar.parse(line.encode())
+    except grammar.CommandError:
+        return None

@@ -65,10 +65,17 @@ export class Dialogs {
   async replaceScript(path, body) {
     const replace = () => this.submit(path, body);
     if (!(await this.script.isUnsaved())) return replace();
-    this.show("Save your script first?", element("p", {}, "It has changes that you have not saved."), [
-      button("Discard", replace),
-      button("Save", () => this.script.save().then(replace), { class: "main" }),
-    ]);
+    const message = element("p", { role: "status" }, "It has changes that you have not saved.");
+    const saveAndReplace = async () => {
+      message.textContent = "The script is being checked and saved…";
+      saveButton.disabled = true;
+      const isSaved = await this.script.save();
+      const isCancelled = !this.dialog.open || !message.isConnected;
+      if (isCancelled) return;
+      return isSaved ? replace() : this.close();
+    };
+    const saveButton = button("Save", saveAndReplace, { class: "main" });
+    this.show("Save your script first?", message, [button("Discard", replace), saveButton]);
   }
 
   showLessons() {
@@ -111,8 +118,7 @@ export class Dialogs {
     const original = editor.value;
     const run = () => {
       if (!this.hasDraft()) return this.close();
-      if (replaced === this.script.text())
-        return this.submit("write", { text: editor.value, place: this.script.place() });
+      if (replaced === this.script.text()) return this.submit("write", { text: editor.value, ...this.script.place() });
       replaced = this.script.text();
       this.error.textContent = "The script has changed since you opened the editor. Press Run again to replace it.";
     };
