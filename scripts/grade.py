@@ -32,7 +32,7 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from base.system.display import printable
+from base.system.display import counted, printable
 from base.system.process_table import HAS_PROC
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
@@ -72,7 +72,7 @@ from tools.grading.judging.suite import (
     write_template,
 )
 from tools.grading.results.explain import explain
-from tools.grading.results.gradebook import Gradebook
+from tools.grading.results.gradebook import Gradebook, check_is_not_upload
 from tools.grading.results.grading_run import GradingRun, check_csv_place
 from tools.grading.results.marksheet import Marksheet, errors_of
 from tools.grading.results.outputs import GradeOutputs, is_file_path
@@ -146,7 +146,7 @@ def _run(options: argparse.Namespace) -> int:
         return fail("--gradebook needs the whole suite; correct the errors above")
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
     stamp = stamp_of(options.tests, options.only, suite.cases)
-    outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, options.roster, suite.problems)
+    outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, suite.problems)
     if outputs.csv:
         check_csv_place(outputs.csv, [options.tests, *options.submissions])
     waiting = [f"{options.csv}: waiting for another run that writes to it"]
@@ -157,9 +157,10 @@ def _run(options: argparse.Namespace) -> int:
 def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOutputs) -> int:
     """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
     roster = read_roster(options.roster) if options.roster else None
+    if roster:
+        check_is_not_upload(roster)
     gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
     run = GradingRun(outputs, suite.cases, roster if options.is_class else None, options.submissions, options.forget)
-    is_own_upload = bool(roster and not users_files([Path(os.path.realpath(roster.path))]))
 
     isolate, hidden = not options.no_namespaces, [*_confidential_paths(options, suite), *run.private_paths()]
     stopped: BaseException | None = None
@@ -193,7 +194,7 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
     finished = [submissions[at] for at in sorted(results)]
     errors = _errors(finished, [(one.problem, one.fault) for _, one in sorted(results.items())], workers.folder)
     print_messages("error", (error for error in errors if error not in ungraded))
-    sheet, write_errors = run.finish(results, gradebook, is_own_upload, show_progress)
+    sheet, write_errors = run.finish(results, gradebook, show_progress)
     signals.install(signals.stop)
     write_errors += outputs.write_streams(sheet)
     print_messages("error", write_errors)
@@ -208,11 +209,10 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
 
 
 def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:
-    """Raise OutputError if a result can't be written, or would replace an input other than a gradebook's export."""
+    """Raise OutputError if a result can't be written, or would replace an input."""
     results = [path for form in FORMATS if (path := getattr(options, form)) and path != "-"]
     results += pages
-    inputs = chain(_test_files(options.tests, suite), _program_files(options))
-    check_outputs(results, folders=[options.feedback], inputs=[options.roster])
+    inputs = chain([options.roster], _test_files(options.tests, suite), _program_files(options))
     check_outputs([*results, options.gradebook], folders=[options.feedback], inputs=inputs)
 
 
@@ -311,18 +311,27 @@ def _print_closing_notes(
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
     lines = []
-    if gradebook and gradebook.is_changed and not quiet:
-        points = total_points(suite.cases)
-        scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
-        advice = f"Upload it only if {options.roster} is up to date."
-        lines.append(f"note: {options.gradebook} has the grades{scaled}. {advice}")
-        lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
+    if gradebook and not quiet:
+        lines += _describe_upload(options, suite, gradebook)
     lines += [] if quiet and options.no_namespaces else notes
     lines = [printable(line, MAX_MESSAGE_LENGTH) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:
         print(line, file=sys.stderr if quiet else sys.stdout)
+
+
+def _describe_upload(options: argparse.Namespace, suite: Suite, gradebook: Gradebook) -> Iterator[str]:
+    if not gradebook.grades:
+        yield f"note: {options.gradebook} has no grades, so there is nothing to upload."
+        return
+    points, content = total_points(suite.cases), counted(len(gradebook.grades), "grade")
+    if gradebook.maximum != points:
+        content += f", scaled from {points:g} to {float(gradebook.maximum):g} points"
+    caveat = f"The upload overwrites any change to these cells since {options.roster} was exported."
+    yield f"note: {options.gradebook} has {content}. {caveat}"
+    for student, note in gradebook.notes.items():
+        yield f"  {student.name}: {note}"
 
 
 def _prints_text(options: argparse.Namespace) -> bool:
@@ -446,7 +455,7 @@ def _add_output_options(parser: argparse.ArgumentParser) -> None:
         "--gradebook",
         type=Path,
         metavar="CSV",
-        help="write a copy of the Canvas or Moodle --class file with the grades filled in, to upload; needs --csv",
+        help="write the new grades, for upload to Canvas or Moodle; needs --csv, and their export as --class",
     )
     add("--column", metavar="ASSIGNMENT", help="the title or id of the Canvas assignment that --gradebook fills in")
     add("--feedback", type=Path, metavar="DIR", help="write an HTML feedback page for each student")

@@ -281,8 +281,8 @@ def test_record_of_marks(tmp_path: Path, version: int) -> None:
         ("Eve", 2, False, False),
     ]
     assert "its grade was changed to 7.00" in done.stderr
-    grades = [row.rpartition(",")[2] for row in (course / "upload.csv").read_text().splitlines()[2:]]
-    assert grades == ["7.00", "7.50", "10.00", "", "10.00"]
+    grades = (course / "upload.csv").read_text().splitlines()[1:]
+    assert grades == ["Bob,102,bob,7.50", "Cy,103,cy,10.00", "Eve,105,eve,10.00"]
     wrong = [(one["line"], one["expected"], one["came"]) for test in results[1]["tests"] for one in test["differences"]]
     assert wrong == [(5, [], "a:ERR_KEY"), (4, ["a:b"], "a:ERR_KEY")]
     assert all(text in (course / "pages" / "Bob.html").read_text() for text in ("Read Your Writes", "<svg"))

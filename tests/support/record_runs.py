@@ -15,13 +15,12 @@ from typing import NamedTuple
 
 import pytest
 
-from control.own_outputs import users_files
 from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
-from tools.grading.results.gradebook import Gradebook
+from tools.grading.results.gradebook import Gradebook, check_is_not_upload
 from tools.grading.results.grading_run import GradingRun
 from tools.grading.results.marksheet import Marksheet
 from tools.grading.results.outputs import GradeOutputs
@@ -76,14 +75,17 @@ def run(
     on_wait: Callable[[], object] = lambda: pytest.fail("the lock was not released"),
     without_errors: bool = False,
     is_class: bool = True,
+    column: str | None = None,
 ) -> Outcome:
     """Grade up to *finished* submissions, and call *meanwhile* before the *named* outputs are written."""
     top = Path(os.path.relpath(top))
     students = read_roster(top / roster) if roster else None
+    if students:
+        check_is_not_upload(students)
     files = {form: path if path == "-" else str(top / path) for form, path in named.items() if form != "feedback"}
     pages = top / named["feedback"] if "feedback" in named else None
     paths = [Path(os.path.relpath(path)) for path in paths]
-    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), is_class, students and students.path, [])
+    outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), is_class, [])
     with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
         grading = GradingRun(outputs, [test], students, paths, forget)
         sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
@@ -91,9 +93,8 @@ def run(
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
         printed = [*sheet.fill(reversed(results.items()))]
         meanwhile()
-        gradebook = Gradebook(students, test.settings.points) if "gradebook" in named else None
-        is_own_upload = bool(students) and not users_files([students.path.resolve()])
-        sheet, errors = grading.finish(results, gradebook, is_own_upload, lambda _: None)
+        gradebook = Gradebook(students, test.settings.points, column) if "gradebook" in named else None
+        sheet, errors = grading.finish(results, gradebook, lambda _: None)
     errors += outputs.write_streams(sheet)
     attention = [*sheet.attention(grading.current_digest, without_errors)]
     return Outcome(attention, errors, {result.built for result in results.values()}, printed, sheet)

@@ -35,6 +35,9 @@ submit canvas/youngeve_106_902_master.py "$right"
 (cd canvas && python -m zipfile -c ../submissions.zip ./*)
 upload --submissions submissions.zip --class canvas.csv --gradebook upload.csv --column Store
 cat upload.csv
+# The upgrade step of 0.12.0: the export and the upload are two files.
+grade --submissions submissions.zip --class canvas.csv --gradebook canvas.csv --column Store --csv class-marks.csv
+grade --submissions submissions.zip --class upload.csv --csv class-marks.csv
 submit elsewhere/jdoe/master.py "$half"
 submit "elsewhere/Lee, Ann/master.py" "$right"
 upload --submissions elsewhere/* --class canvas.csv --gradebook by-name.csv --column 71

@@ -1,5 +1,6 @@
 """`grade` checks its output paths before it grades anything."""
 
+from collections.abc import Callable
 from pathlib import Path
 
 import chardet  # noqa: F401 (the grader needs it for class lists)
@@ -29,6 +30,7 @@ def grade_class(folder: Path, *options: str | Path) -> tuple[int, str, str]:
     ("option", "path", "cause"),
     [
         ("--csv", "class.csv", "an input"),
+        ("--gradebook", "class.csv", "an input"),
         ("--json", "tests/one.out", "an input"),
         ("--gradebook", "tests/tests.toml", "an input"),
         ("--tap", "ann/master.py", "an input"),
@@ -43,6 +45,13 @@ def test_refused_before_grading(tmp_path: Path, option: str, path: str, cause: s
     assert (status, stdout) == (2, "")
     assert stderr.startswith(f"error: {tmp_path / path}: ") and cause in stderr
     assert {name: (tmp_path / name).read_text() for name in FILES} == FILES
+
+
+@pytest.mark.parametrize("link", [Path.symlink_to, Path.hardlink_to])
+def test_upload_cannot_reach_the_class_list_by_a_link(tmp_path: Path, link: Callable[[Path, Path], None]) -> None:
+    link(hand_in(tmp_path, FILES) / "upload.csv", tmp_path / "class.csv")
+    status, _, stderr = grade_class(tmp_path, "--csv", tmp_path / "marks.csv", "--gradebook", tmp_path / "upload.csv")
+    assert (status, (tmp_path / "class.csv").read_text()) == (2, EXPORT) and "an input" in stderr
 
 
 @pytest.mark.parametrize("folder", ["tests", "ann"])
@@ -66,11 +75,16 @@ def test_two_results_in_one_file(tmp_path: Path, option: str, path: str) -> None
     assert found == (2, "", f"error: {tmp_path}/Ann.html: two outputs would be written to this file\n")
 
 
-def test_empty_files_and_the_export_may_be_replaced(tmp_path: Path) -> None:
+def test_empty_files_may_be_replaced(tmp_path: Path) -> None:
     hand_in(tmp_path, {**FILES, "ann/marks.json": "", "tests/marks.tap": ""})
     options = ["--json", tmp_path / "ann/marks.json", "--tap", tmp_path / "tests/marks.tap"]
     options += ["--feedback", tmp_path / "new", "--csv", tmp_path / "new/marks.csv"]
     options += ["--junit", "-", "--summary", "-"]
-    assert grade_class(tmp_path, *options, "--gradebook", tmp_path / "class.csv")[0] == 0
-    assert (tmp_path / "class.csv").read_text() == EXPORT.replace("101,", "101,5.00")
+    assert (
+        grade_class(
+            tmp_path,
+            *options,
+        )[0]
+        == 0
+    )
     assert {path.name for path in (tmp_path / "new").glob("[!.]*")} == {"Ann.html", "marks.csv"}

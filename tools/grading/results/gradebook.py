@@ -1,25 +1,42 @@
-"""Fills the grades into a Canvas gradebook or a Moodle grading worksheet, leaving every other cell as it is.
+"""Decides which grades to enter into a Canvas gradebook or a Moodle grading worksheet, and writes the upload.
+
+Both platforms apply the cells that an upload has, and leave all others. The export may be old, so the upload repeats
+nothing of it but the columns that identify a student, and has a row only for a grade that is entered.
 
 A cell changes only for a mark that is newer than it. An export doesn't say how old a cell is, so the record remembers
 each student's last mark, and the cells that are known to be no newer: the one that the mark replaced, and our own
 earlier grades. Any other cell was changed on the platform. It stays until the mark changes.
+
+Nobody tells us whether a file was uploaded. So a grade is in every upload until a new export shows that it has arrived.
 """
 
 import codecs
 import csv
 import io
+import os
 import re
 from collections.abc import Mapping
 from decimal import Decimal
+from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import listed
+from control.own_outputs import users_files
 from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise
 
 _CANVAS_ASSIGNMENT = re.compile(r"(?P<title>.*) \((?P<id>\d+)\)")
 
 _CANVAS_TOTAL = re.compile(r"(Current|Final) (Score|Points|Grade)|Override (Score|Grade)")
 """Canvas imports no column with such words in its title (canvas-lms, lib/gradebook_importer.rb)."""
+
+_KEPT_COLUMNS = {
+    RosterKind.CANVAS: (
+        *("student", "lastname", "firstname", "id"),
+        *("sis user id", "sis login id", "integration id", "root account", "section"),
+    ),
+    RosterKind.MOODLE: ("identifier", "full name", "last modified (grade)"),
+}
+"""What an upload has besides the grades. Each importer refuses a file without the last of these columns."""
 
 _EXEMPT = ("EX", "N/A")
 """Canvas's cells for a student who is excused from the assignment, or was not given it."""
@@ -53,7 +70,6 @@ class Gradebook:
         *assignment* is the title or id of a Canvas assignment.
         """
         self._roster = roster
-        self._rows = [[*row] for row in roster.rows]
         self._points = Decimal(str(points))
         if roster.kind is RosterKind.PLAIN:
             raise RosterError(f"{roster.path}: --gradebook needs a Canvas gradebook or a Moodle grading worksheet")
@@ -67,15 +83,16 @@ class Gradebook:
         self._syntax = syntax
         header = _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])
         self._assignment = header["id"] if header else ""
-        self._is_own_upload = False
         self.entered: dict[str, EnteredGrade] = {}
         """What to remember for the next run, by assignment and student."""
-        self.replaced: dict[Student, str] = {}
-        """A sentence for each grade that the upload replaces by another."""
+        self.grades: dict[Student, str] = {}
+        """The rows of the upload."""
+        self.warnings: dict[Student, str] = {}
+        """For the teacher's list: that another grade is replaced, or that one of ours has lost its mark."""
         self.unchanged: dict[Student, str] = {}
         """Why a cell was not filled in, if it wasn't."""
-        self.filled: dict[Student, str] = {}
-        """The grade for each cell that was empty."""
+        self.notes: dict[Student, str] = {}
+        """A description of each row of the upload that needs no warning."""
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
         self._decimal_point = (number and number["point"]) or "."
         self.maximum = _value(number) if number else Decimal(0)
@@ -91,64 +108,95 @@ class Gradebook:
         elif not points:
             self.problem = "No grade was entered, because the tests are worth 0 points."
 
-    @property
-    def is_changed(self) -> bool:
-        """Whether any cell differs from the export."""
-        return self._rows != self._roster.rows
-
-    def recall(self, entered: Mapping[str, EnteredGrade], is_own_upload: bool) -> None:
-        """Continue after earlier uploads. An export that *is_own_upload* doesn't show what has reached the platform."""
-        self.entered, self._is_own_upload = dict(entered), is_own_upload
+    def recall(self, entered: Mapping[str, EnteredGrade]) -> None:
+        """Continue after earlier uploads."""
+        self.entered = dict(entered)
 
     def enter(self, student: Student, score: float, is_current: bool = True, is_missing: bool = False) -> str:
-        """Enter a score, scaled to `maximum`. Return why the cell was left unchanged, or "" if it wasn't.
+        """Enter a score, scaled to `maximum`. Return why the cell can't have it, or "" if it can.
 
         A score that *is_current* comes from this run, so it is newer than the export if it has changed. The 0 of a
         student whose work *is_missing* replaces no grade but our own.
         """
-        cell = _cell(self._roster.rows[student.row], self._column)
+        cell = self._exported(student)
         if cell.upper() in _EXEMPT:
-            return f"{'nothing was handed in' if is_missing else 'it was graded'}, but the cell is {cell}"
+            finding = "nothing was handed in" if is_missing else "it was graded"
+            return f"{finding}, but the cell is {cell}"
         if student.is_locked:
             return "Moodle says that this grade can't be changed, and would skip the row"
-        grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
-        if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
-            grade = min(grade, self.maximum)
-        key, old, new = f"{self._assignment}/{student.id}", self._plain(cell), _spelled(grade)
+
+        grade, key = self._scaled(score), self._key(student)
+        old, new = self._plain(cell), _spelled(grade)
         last = self.entered.get(key)
+        is_same_mark = last is not None and last.score == score
         older = last.older if last else ()
-        if old == new and last and last.exported != old and not self._is_own_upload:
-            older = ()  # The grade has arrived, so going back to an older one is a change too.
-        elif old != new and old not in older:
+
+        may_be_newer_than_mark = old != new and old not in older
+        if may_be_newer_than_mark:
             if cell and is_missing:
                 return f"nothing was handed in, but the cell is {cell}"
-            if last and last.score == score:
+            if is_same_mark:
                 self.entered[key] = EnteredGrade(score, (new,), old)
                 return f"its grade was changed to {cell or 'nothing'} after the mark of {score:g} was entered"
             if cell and not is_current:
                 return f"its grade of {cell} may be newer than the mark of {score:g}; grade it again to replace that"
-        if not cell:
-            self.filled[student] = self._format(grade)
-        elif old != new:
-            self.replaced[student] = f"the gradebook had {cell}, which was replaced by {self._format(grade)}"
-        exported = last.exported if last and self._is_own_upload else old
-        self.entered[key] = EnteredGrade(score, tuple(dict.fromkeys((*older, old, new))), exported)
-        self._set(student, cell if is_missing and old == new else self._format(grade))
+
+        is_new_export = last is not None and last.exported != old
+        has_arrived = is_same_mark and is_new_export and old == new
+        if has_arrived:
+            older = ()  # Going back to an older grade is now a change on the platform too.
+        possible_cells = tuple(dict.fromkeys((*older, old, new)))
+        self.entered[key] = EnteredGrade(score, possible_cells, old)
+        if possible_cells != (new,):
+            self._add_row(student, grade)
         return ""
 
-    def to_text(self) -> str:
-        """Return the upload in the form that both platforms read: with the header first, and no tabs or short rows."""
-        roster, buffer = self._roster, io.StringIO()
-        rows = [row for row in self._rows[roster.header_row :] if any(row)]
-        delimiter = ";" if roster.delimiter == ";" else ","
-        writer = csv.writer(buffer, delimiter=delimiter, lineterminator="\r\n" if b"\r\n" in roster.raw else "\n")
-        writer.writerows(row + [""] * (len(rows[0]) - len(row)) for row in rows)
-        return "\ufeff" * roster.raw.startswith(codecs.BOM_UTF8) + buffer.getvalue()
+    def skip(self, student: Student) -> None:
+        """Leave out a student who has no mark. Warn if the platform may still show a mark that was entered before."""
+        last = self.entered.get(self._key(student))
+        if last and self._plain(self._exported(student)) in last.older:
+            self.warnings[student] = (
+                f"its earlier mark of {last.score:g} may be on the platform, and no upload removes it"
+            )
 
-    def _set(self, student: Student, grade: str) -> None:
-        row = self._rows[student.row]
-        row += [""] * (self._column + 1 - len(row))
-        row[self._column] = grade
+    def to_text(self) -> str:
+        """Return the upload. It has no row Points Possible, since Canvas would read that too."""
+        roster, buffer = self._roster, io.StringIO()
+        kept = {roster.columns.index(title) for title in _KEPT_COLUMNS[roster.kind] if title in roster.columns}
+        columns = sorted({*kept, self._column})
+        delimiter = ";" if roster.delimiter == ";" else ","  # Neither platform reads tabs.
+        line_end = "\r\n" if b"\r\n" in roster.raw else "\n"
+        if roster.raw.startswith(codecs.BOM_UTF8):
+            buffer.write("\ufeff")
+        writer = csv.writer(buffer, delimiter=delimiter, lineterminator=line_end)
+        writer.writerow(_cell(roster.rows[roster.header_row], column) for column in columns)
+        for student, grade in self.grades.items():
+            cells = {column: _cell(roster.rows[student.row], column) for column in columns}
+            cells[self._column] = grade
+            writer.writerow(cells.values())
+        return buffer.getvalue()
+
+    def _add_row(self, student: Student, grade: Decimal) -> None:
+        cell, text = self._exported(student), self._format(grade)
+        self.grades[student] = text
+        if not cell:
+            self.notes[student] = f"{text} in an empty cell"
+        elif self._plain(cell) == _spelled(grade):
+            self.notes[student] = f"{text}, as in the export, because an earlier upload had another grade"
+        else:
+            self.warnings[student] = f"the gradebook had {cell}, which was replaced by {text}"
+
+    def _key(self, student: Student) -> str:
+        return f"{self._assignment}/{student.id}"
+
+    def _exported(self, student: Student) -> str:
+        return _cell(self._roster.rows[student.row], self._column)
+
+    def _scaled(self, score: float) -> Decimal:
+        grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
+        if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
+            return min(grade, self.maximum)
+        return grade
 
     def _format(self, grade: Decimal) -> str:
         return str(grade).replace(".", self._decimal_point)
@@ -157,6 +205,34 @@ class Gradebook:
         """Spell equal grades alike."""
         number = self._syntax.fullmatch(cell)
         return _spelled(_value(number)) if number else cell
+
+
+def check_is_not_upload(roster: Roster) -> None:
+    """Raise RosterError if a class list is one of our uploads, which lacks students, and may never have been uploaded.
+
+    An upload of release 0.11.0 looks like an export, so only the folder's list of our outputs can tell.
+    """
+    path = Path(os.path.realpath(roster.path))
+    is_own_output = path.is_file() and not users_files([path])
+    if is_own_output or _has_form_of_upload(roster):
+        remedy = "export the gradebook again, and save it under another name"
+        raise RosterError(f"{roster.path}: it is an upload from --gradebook, not a class list; {remedy}")
+
+
+def _has_form_of_upload(roster: Roster) -> bool:
+    """Check for a file that the platform could import, and that has none of what only an export has."""
+    if roster.kind is RosterKind.PLAIN:
+        return False
+    kept = _KEPT_COLUMNS[roster.kind]
+    is_importable = kept[-1] in roster.columns
+    others = [title for title in roster.columns if title not in kept]
+    if not is_importable or len(others) != 1:
+        return False
+    if roster.kind is RosterKind.MOODLE:
+        return True
+    is_assignment = _CANVAS_ASSIGNMENT.fullmatch(others[0]) is not None
+    has_points_row = bool(_canvas_maximums(roster, roster.columns.index(others[0])))
+    return is_assignment and not has_points_row
 
 
 def _spelled(grade: Decimal) -> str:

@@ -126,7 +126,6 @@ class GradingRun:
         self,
         results: Mapping[int, RecordedResult],
         gradebook: Gradebook | None,
-        is_own_upload: bool,
         progress: Callable[[str], None],
     ) -> tuple[Marksheet, list[str]]:
         """Add the results of the due submissions, and write the files. Return the final sheet and the errors.
@@ -143,7 +142,7 @@ class GradingRun:
             sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
         refusals |= self._outputs.refusals(sheet)
         if gradebook and self._outputs.real_paths.get("gradebook") not in refusals:
-            gradebook.recall(sheet.record.entered, is_own_upload)
+            gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
         errors = self._outputs.write_files(sheet, refusals, progress)
         if csv and not errors:

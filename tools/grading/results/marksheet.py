@@ -200,6 +200,7 @@ class Marksheet:
     def _enter(self, row: _Row, student: Student, gradebook: Gradebook) -> str:
         result = self._result(row)
         if not result.has_mark:
+            gradebook.skip(student)
             return result.problem
         is_current = self._is_due(row) or bool(row.hand_mark and row.hand_mark.time == self.record.time)
         is_missing = result.is_empty and result.hand_mark is None
@@ -235,10 +236,10 @@ class Marksheet:
     ) -> str:
         """Say what the teacher should check about a row, and what can be done about it. Return "" if nothing."""
         work, mark, student = self._work(row), row.hand_mark, row.student
-        replacement = unchanged = ""
+        warning = unchanged = ""
         if self.gradebook and student:
-            replacement, unchanged = self.gradebook.replaced.get(student, ""), self.gradebook.unchanged.get(student, "")
-        reasons, doubts = [replacement, *about_work], []
+            warning, unchanged = self.gradebook.warnings.get(student, ""), self.gradebook.unchanged.get(student, "")
+        reasons, doubts = [warning, *about_work], []
         if mark:
             has_changed = mark.subject.digest != (digest_now(work) if work else "")
             reasons += self._about_hand_mark(mark, replace(result, hand_mark=None), has_changed)

@@ -35,7 +35,6 @@ class GradeOutputs:
     suite: SuiteStamp
     is_class: bool
     """Whether the run grades submissions, and not one program."""
-    roster: Path | None
     problems: Sequence[str]
     """The errors in the tests."""
 
@@ -100,8 +99,6 @@ class GradeOutputs:
         known = {file.path for file in sheet.record.outputs}
         found = {}
         for file in files:
-            if self.roster and file.path.samefile(self.roster):  # Only the upload may be that file.
-                continue
             if file.path in edited:
                 reason = "it is not an unchanged output, or was renamed, and marks can only be changed with --csv"
                 found[file.path] = f"{self.shown(file)}: {reason}; move it away"

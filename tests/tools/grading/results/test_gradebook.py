@@ -1,6 +1,7 @@
-"""Writing grades back into Canvas and Moodle exports."""
+"""The form of an upload, and the scale of its grades."""
 
 import json
+import os
 from pathlib import Path
 
 import chardet  # noqa: F401 (the grader needs it for class lists)
@@ -8,8 +9,9 @@ import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in, zipped
 from support.record_runs import by_title
 
+from control.own_outputs import write_own
 from tools.grading.intake.roster import RosterError, read_roster
-from tools.grading.results.gradebook import Gradebook
+from tools.grading.results.gradebook import Gradebook, check_is_not_upload
 
 
 @pytest.fixture
@@ -21,8 +23,8 @@ CANVAS = """\
 Student,ID,SIS User ID,SIS Login ID,Section,Quiz (70),Store (71),Current Score
 ,,,,,,Manual Posting,
     Points Possible,,,,,5.00,20.00,(read only)
-"Doe, Jo",104,007,jdoe,A,4.00,{correct},80.00
-"Lee, Ann",105,008,alee,A,,{missing},
+"Doe, Jo",104,007,jdoe,A,4.00,,80.00
+"Lee, Ann",105,008,alee,A,,,
 "Ambiguous, Al",106,009,al,A,,,
 "Excused, Eve",107,010,eve,A,,EX,
 "Graded, Gus",108,011,gus,A,,12.00,
@@ -30,14 +32,16 @@ Student,ID,SIS User ID,SIS Login ID,Section,Quiz (70),Store (71),Current Score
 
 MOODLE = """\
 \ufeffIdentifier,Full name,Email address,Status,Grade,Maximum Grade,Last modified (grade),Feedback comments\r
-Participant 11,Zoë Doe,zoe@example.com,Submitted for grading,{correct},"100,00",-,"Good, thanks"\r
-Participant 12,Ann Lee,ann@example.com,No submission,{missing},"100,00",-,\r
+Participant 11,Zoë Doe,zoe@example.com,Submitted for grading,,"100,00",-,"Good, thanks"\r
+Participant 12,Ann Lee,ann@example.com,No submission,,"100,00",-,\r
 """
 
+MOODLE_UPLOAD = "\ufeffIdentifier,Full name,Grade,Last modified (grade)\r\n"
 
-def filled(tests: Path, template: str, download: dict[str, str], *options: str) -> tuple[str, str]:
+
+def filled(tests: Path, export: str, download: dict[str, str], *options: str) -> tuple[str, str]:
     """Grade a download, and return the filled gradebook and stdout."""
-    folder = hand_in(tests.parent, {"in.csv": template.format(correct="", missing=""), "all.zip": zipped(download)})
+    folder = hand_in(tests.parent, {"in.csv": export, "all.zip": zipped(download)})
     files = ["--submissions", folder / "all.zip", "--class", folder / "in.csv", "--gradebook", folder / "out.csv"]
     stdout = grade(tests, *files, "--csv", folder / "marks.csv", *options).stdout
     return (folder / "out.csv").read_bytes().decode(), stdout
@@ -49,7 +53,7 @@ def test_canvas_round_trip(tests: Path) -> None:
     written, stdout = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
     assert "scaled from 1 to 20 points" in stdout
     assert "  Excused, Eve: it was graded, but the cell is EX; if the cell is wrong, correct it" in stdout
-    assert written == CANVAS.format(correct="20.00", missing="")
+    assert written == 'Student,ID,SIS User ID,SIS Login ID,Section,Store (71)\n"Doe, Jo",104,007,jdoe,A,20.00\n'
 
 
 @pytest.mark.long
@@ -57,8 +61,8 @@ def test_replaced_grades_are_listed(tests: Path) -> None:
     export = "Student,ID,Store (7)\nPoints Possible,,20.00\nAnn,101,12.5\nBob,102,20\nCy,103,\nDi,104,B+\n"
     uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
     written, stdout = filled(tests, export, dict.fromkeys(uploads, CORRECT))
-    assert written.count(",20.00\n") == 5
-    assert stdout.partition("is up to date.\n")[2].splitlines()[0] == "  Cy: 20.00 in an empty cell"
+    assert written.splitlines()[1:] == ["Ann,101,20.00", "Cy,103,20.00", "Di,104,20.00"]
+    assert stdout.partition("was exported.\n")[2].splitlines()[0] == "  Cy: 20.00 in an empty cell"
     assert stdout.partition("Needs your attention:\n")[2].splitlines() == [
         "  Ann: the gradebook had 12.5, which was replaced by 20.00",
         "  Di: the gradebook had B+, which was replaced by 20.00",
@@ -68,7 +72,7 @@ def test_replaced_grades_are_listed(tests: Path) -> None:
 @pytest.mark.long
 def test_moodle_round_trip(tests: Path) -> None:
     written, _ = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
-    assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
+    assert written == f'{MOODLE_UPLOAD}Participant 11,Zoë Doe,"100,00",-\r\nParticipant 12,Ann Lee,"0,00",-\r\n'
 
 
 @pytest.mark.parametrize(
@@ -101,7 +105,50 @@ def entered(folder: Path, export: str | bytes) -> tuple[str, list[str]]:
 def test_upload_has_the_form_that_canvas_reads(tmp_path: Path) -> None:
     header = "Student,ID,Store (7),Labs Final Score (2027),Override Score (2027)\nPoints Possible,,5,(read only),\n"
     export = f"Spring term\n\n{header}\nAnn,1\n".replace(",", "\t").encode("utf-16")
-    assert entered(tmp_path, export) == (f"{header}Ann,1,5.00,,\n", [""])
+    assert entered(tmp_path, export) == ("Student,ID,Store (7)\nAnn,1,5.00\n", [""])
+
+
+def test_upload_keeps_all_columns_that_identify_a_student(tmp_path: Path) -> None:
+    """Canvas finds the column Section by counting those before it."""
+    names = "LastName,FirstName,ID,SIS User ID,SIS Login ID,Integration ID,Root Account,Section"
+    export = f"{names},Notes,Store (7)\nPoints Possible,,,,,,,,,5\nLee,Ann,1,2,3,4,5,A,late,\n"
+    assert entered(tmp_path, export)[0] == f"{names},Store (7)\nLee,Ann,1,2,3,4,5,A,5.00\n"
+
+
+@pytest.mark.parametrize(
+    "export",
+    [
+        "Student,ID,Section,Store (7)\nPoints Possible,,,5\nAnn,1,A,\n",
+        "Student,ID,Section,Store (7)\nPoints Possible,,,5\n",
+        MOODLE,
+    ],
+    ids=["Canvas", "no grades", "Moodle"],
+)
+def test_copy_of_an_upload_is_refused_as_a_class_list(tmp_path: Path, export: str) -> None:
+    upload, _ = entered(tmp_path, export)
+    check_is_not_upload(read_roster(tmp_path / "in.csv"))
+    with pytest.raises(RosterError, match="it is an upload"):
+        check_is_not_upload(read_roster(hand_in(tmp_path, {"copy.csv": upload}) / "copy.csv"))
+
+
+def test_upload_of_an_earlier_release_is_refused_until_an_export_replaces_it(tmp_path: Path) -> None:
+    write_own(tmp_path / "export.csv", CANVAS.encode())
+    (tmp_path / "link.csv").symlink_to("export.csv")
+    with pytest.raises(RosterError, match="it is an upload"):
+        check_is_not_upload(read_roster(tmp_path / "link.csv"))
+    (tmp_path / "export.csv").write_text(CANVAS.replace("80.00", "90.00"))
+    check_is_not_upload(read_roster(tmp_path / "link.csv"))
+
+
+@pytest.mark.parametrize(
+    "header", ["Student,ID,Section", "Student,ID,Section,Notes", "Identifier,Full name,Grade", "submission,name"]
+)
+def test_shortened_class_list_from_a_pipe_is_not_an_upload(header: str) -> None:
+    reader, writer = os.pipe()
+    with open(reader), open(writer, "w") as pipe:
+        pipe.write(header)
+        pipe.close()
+        check_is_not_upload(read_roster(Path(f"/dev/fd/{reader}")))
 
 
 @pytest.mark.parametrize(
@@ -116,13 +163,13 @@ def test_only_canvas_takes_extra_credit(tmp_path: Path, export: str, score: floa
     roster = read_roster(hand_in(tmp_path, {"in.csv": export}) / "in.csv")
     gradebook = Gradebook(roster, 1, "store")
     gradebook.enter(*roster.students(), score)
-    assert [*gradebook.filled.values()] == [grade] and "worth 0 points" in Gradebook(roster, 0, "store").problem
+    assert [*gradebook.grades.values()] == [grade] and "worth 0 points" in Gradebook(roster, 0, "store").problem
 
 
 def test_locked_moodle_grade(tmp_path: Path) -> None:
-    export = "Identifier,Grade,Maximum grade,Grade can be changed\nParticipant 1,{},5,Yes\nParticipant 2,3,5,No\n"
-    upload, reasons = entered(tmp_path, export.format(""))
-    assert (upload, [*map(bool, reasons)]) == (export.format("5.00"), [False, True])
+    export = "Identifier,Grade,Maximum grade,Grade can be changed\nParticipant 1,,5,Yes\nParticipant 2,3,5,No\n"
+    upload, reasons = entered(tmp_path, export)
+    assert (upload, [*map(bool, reasons)]) == ("Identifier,Grade\nParticipant 1,5.00\n", [False, True])
 
 
 @pytest.mark.long
@@ -139,21 +186,21 @@ def test_gradebook_needs_the_whole_suite(tests: Path, tmp_path: Path, files: dic
 def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
     written, stdout = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": CORRECT})
     assert "  Ann Lee: no work was found, but a submission that matches no row may be" in stdout
-    assert written == MOODLE.format(correct="", missing="")
+    assert written == MOODLE_UPLOAD and "there is nothing to upload" in stdout
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("file", "missing"), [("team1_104_900_master.py", ""), ("jdoe.py", "0.00")])
 def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str, missing: str) -> None:
     """Only a bulk download can hide a group's other members."""
-    hand_in(tmp_path, {"in.csv": CANVAS.format(correct="", missing=""), file: CORRECT})
+    hand_in(tmp_path, {"in.csv": CANVAS, file: CORRECT})
     options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--column", "71", "--quiet"]
     done = grade(tests, "--submissions", tmp_path / file, "--csv", tmp_path / "marks.csv", *options)
     assert done.returncode == 0
     entry = by_title(done.stderr.splitlines())["Lee, Ann"]
     assert entry.startswith("nothing was handed in" if missing else "no submission was found")
     written = (tmp_path / "out.csv").read_text()
-    assert f"alee,A,,{missing},\n" in written and "gus,A,,12.00,\n" in written
+    assert ("alee,A,0.00\n" in written) == bool(missing) and "gus" not in written
 
 
 @pytest.mark.parametrize(
@@ -185,7 +232,7 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
     assert bool(gradebook.problem) == (half is None)
     if half:
         gradebook.enter(*roster.students(), 4)
-        assert gradebook.to_text() == templates[platform].format(grade=half, maximum=maximum)
+        assert gradebook.to_text().endswith(f";{half}\n")
 
 
 @pytest.mark.long
@@ -199,7 +246,7 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
 def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) -> None:
     written, stdout = filled(tests, export, {file: CORRECT})
     (line,) = stdout.partition("Needs your attention:\n")[2].splitlines()
-    assert written == export and reason in line
+    assert written == "Student,ID,Store (7)\n" and reason in line
 
 
 @pytest.mark.long
@@ -215,7 +262,7 @@ def test_moodle_status(tests: Path) -> None:
     rows = (f"Participant {number},{name},{status},10,\n" for number, (name, status) in enumerate(statuses.items()))
     download = {f"{name}_assignsubmission_file/master.py": CORRECT for name in ("Late_0", "Draft_1")}
     written, stdout = filled(tests, "Identifier,Full name,Status,Maximum Grade,Grade\n" + "".join(rows), download)
-    assert [row.split(",")[-1] for row in written.splitlines()[1:]] == ["10.00", "10.00", "", "", "", "0.00"]
+    assert [row.partition(",")[2] for row in written.splitlines()[1:]] == ["Late,10.00", "Draft,10.00", "Absent,0.00"]
     results, _, attention = stdout.partition("Needs your attention:\n")
     assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
     assert [line.split()[0] for line in attention.splitlines()] == [

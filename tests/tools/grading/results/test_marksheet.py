@@ -88,7 +88,7 @@ def export(people: list[Person], platform: str, maximum: str) -> list[list[objec
 
 
 def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tuple[list[str], dict[str, bool]]:
-    """Return the last column of the filled gradebook, and by id whether a student is listed as unchanged."""
+    """Return each student's grade in the upload or "", and by id whether a student is listed as unchanged."""
     (folder / "download").mkdir(parents=True)
     for name, work in files.items():
         (folder / "download" / name).write_text(str(work))
@@ -106,10 +106,13 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     )
     sheet.fill_in(gradebook)
     students = [result for result in sheet.results() if result.login]
-    (folder / "upload.csv").write_text(gradebook.to_text())
+    uploaded = {
+        row["ID" if "ID" in row else "Identifier"]: row for row in csv.DictReader(gradebook.to_text().splitlines())
+    }
+    grades = {key.removeprefix("Participant "): row[rows[0][-1]] for key, row in uploaded.items()}
     entries = by_title(sheet.attention(lambda work: work.digest))
     listed = {one.id: entries.get(one.title, "").endswith("(gradebook unchanged)") for one in students}
-    return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
+    return [grades.get(one.id, "") for one in students], listed
 
 
 @pytest.mark.parametrize(("column", "not_overdue"), [("Due date", ""), ("Last modified (grade)", "0.00")])
@@ -122,8 +125,8 @@ def test_with_due_dates_only_overdue_work_gets_zero(tmp_path: Path, column: str,
         ["Participant 4", "Di", "di", "No submission", "", "10", ""],
     ]
     cells, listed = fill_in(tmp_path, rows, {"Ann_1_assignsubmission_file_master.py": LINES})
-    assert cells[1:] == ["10.00", "0.00", not_overdue, not_overdue]
-    assert [*listed.values()] == [not cell for cell in cells[1:]]
+    assert cells == ["10.00", "0.00", not_overdue, not_overdue]
+    assert [*listed.values()] == [not cell for cell in cells]
 
 
 @pytest.mark.long
@@ -136,7 +139,7 @@ def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool) -> 
         people, files = hand_in_class(rng, platform, teams, lose=not is_certain)
         maximum = rng.choice(["100.00", "7,50", "1000"] + ["100.000"] * (platform != "Canvas"))
         cells, listed = fill_in(tmp_path / str(seed), export(people, platform, maximum), files)
-        for person, cell in zip(people, cells[-len(people) :], strict=True):
+        for person, cell in zip(people, cells, strict=True):
             context = f"seed {seed}: {person}"
             assert listed[str(person.id)] == (not cell), context
             if cell:

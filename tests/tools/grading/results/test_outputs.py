@@ -52,8 +52,10 @@ def marks(form: str) -> dict[str, float | None]:
     text = "".join(map(Path.read_text, sorted(path.glob("*.html")))) if path.is_dir() else path.read_text("utf-8-sig")
     if form == "json":
         return {one["name"]: one["score"] for one in json.loads(text)["submissions"]}
-    if form in ("csv", "gradebook"):
-        cells = {row[0].lstrip("'"): row[1 if form == "csv" else 3] for row in [*csv.reader(text.splitlines())][2:]}
+    if form == "csv":
+        cells = {row[0].lstrip("'"): row[1] for row in [*csv.reader(text.splitlines())][2:]}
+    elif form == "gradebook":  # It has no row for a student without a mark.
+        cells = dict.fromkeys(FIRST, "") | {row[0]: row[3] for row in [*csv.reader(text.splitlines())][1:]}
     elif form == "feedback":
         cells = dict(re.findall(r"<h1>(.*): (?:(\d) of 1 points|no mark)</h1>", text))
     elif form == "tap":
@@ -146,14 +148,13 @@ def test_rounded_scores_are_not_hand_marks(course: Path) -> None:
     assert (run("bob", ["csv"]).returncode, marks("csv")["Bob"]) == (0, 0.131)
 
 
-def test_export_that_is_filled_in_place(course: Path) -> None:
-    (course / "out/gradebook").symlink_to(course / "export.csv")
+def test_upload_is_no_class_list(course: Path) -> None:
     run("ann bob cy", ["csv", "gradebook"])
-    run("ann", ["csv", "gradebook"])
-    assert marks("gradebook") == FIRST and (course / "out/gradebook").is_symlink()
-    hand_in(course, {"export.csv": EXPORT})  # It was never uploaded.
-    run("ann", ["csv", "gradebook"])
-    assert marks("gradebook") == FIRST
+    before, done = (
+        files(),
+        grade(course / "tests", "--class", "out/gradebook", "--csv", "out/csv", "--submissions", "ann"),
+    )
+    assert (done.returncode, files()) == (2, before) and "out/gradebook: it is an upload" in done.stderr
 
 
 def test_other_tests(course: Path) -> None:
@@ -199,7 +200,7 @@ def test_gradebook_needs_a_record(course: Path, csv: list[str]) -> None:
 
 def test_unwritten_upload_is_not_announced(course: Path) -> None:
     done = run("bob", ["csv"], "--gradebook", "/dev/full", "--column", "Store")
-    assert done.returncode == 2 and "has the grades" not in done.stdout and "empty cell" not in done.stdout
+    assert done.returncode == 2 and "/dev/full has" not in done.stdout and "empty cell" not in done.stdout
 
 
 def test_folder_of_one_student_gets_only_that_page(course: Path) -> None:

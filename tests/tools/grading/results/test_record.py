@@ -169,9 +169,8 @@ class Semester(RuleBasedStateMachine):
     @rule(person=st.none() | people, uploads=st.booleans())
     def use_canvas(self, person: str | None, uploads: bool) -> None:
         """Upload our grades, change one by hand, and export the gradebook."""
-        for _, _, login, cell in rows_of(self.top / self.upload)[2:] if uploads and self.has(self.upload) else ():
-            if cell and not cell.startswith("9."):
-                self.canvas[login] = cell
+        for _, _, login, cell in rows_of(self.top / self.upload)[1:] if uploads and self.has(self.upload) else ():
+            self.canvas[login] = cell
         if person:
             self.canvas[person] = f"9.{next(self.numbers):02}"
         self.export()
@@ -530,14 +529,15 @@ class Semester(RuleBasedStateMachine):
         return None
 
     def compare_upload(self, results: list[dict[str, Any]], given: list[str], listed: dict[str, str]) -> None:
-        exported, uploaded = (rows_of(self.top / name)[2:] for name in ("export.csv", self.upload))
-        for (*_, person, old), (*_, new), result in zip(exported, uploaded, results, strict=False):
+        uploaded = {person: grade for *_, person, grade in rows_of(self.top / self.upload)[1:]}
+        for (*_, person, old), result in zip(rows_of(self.top / "export.csv")[2:], results, strict=False):
+            new = uploaded.get(person, old)
             score, grade = result["score"], f"{10 * (result['score'] or 0):.2f}"
             assert ("was replaced by" in listed.get(result["title"], "")) == (old not in ("", new))
             is_teachers = old.startswith("9.") and old not in self.overruled
             is_missing = not result["tests"] and not result["by_hand"]
             if score is None or (is_teachers and (is_missing or self.entered.get(person) == score)):
-                assert new == old
+                assert person not in uploaded
                 continue
             assert new == grade or (new == old and is_teachers and person not in given)
             if new == grade:

@@ -85,8 +85,9 @@ def marks() -> dict[str, float | None]:
     return {row[0].lstrip("'"): float(row[1]) if row[1] else None for row in rows_of(CSV)[2:]}
 
 
-def uploaded(path: Path = UPLOAD) -> list[str]:
-    return [row[-1] for row in rows_of(path)[2:]]
+def uploaded() -> dict[str, str]:
+    """Return the grades in the upload, by the first cell of their rows."""
+    return {row[0]: row[-1] for row in rows_of(UPLOAD)[1:]}
 
 
 def edit(old: str, new: str, path: Path = CSV) -> None:
@@ -151,7 +152,7 @@ def test_refused_csv_loses_no_mark_and_enters_no_grade() -> None:
     edit(",copied", "")
     export(ann="", bob="10", cy="")
     grade("in/bob", "csv gradebook")
-    assert uploaded() == ["0.00", "75.00", "25.00"]
+    assert uploaded() == {"Ann": "0.00", "Bob": "75.00", "Cy": "25.00"}
 
 
 @pytest.mark.parametrize("accident", [lambda: UPLOAD.write_text("notes"), lambda: block(UPLOAD)], ids=["edit", "error"])
@@ -1092,7 +1093,8 @@ def test_page_that_is_edited_or_blocked_during_a_run_costs_only_itself() -> None
 # -- the gradebook ------------------------------------------------------------------------------------------
 
 
-def upload(paths: str = "in/*", **cells: str) -> tuple[list[str], dict[str, str]]:
+def upload(paths: str = "in/*", **cells: str) -> tuple[dict[str, str], dict[str, str]]:
+    """Grade with an export of these cells. Return the upload's grades and the teacher's list."""
     export(**cells)
     entries = by_title(grade(paths, "csv gradebook").attention)
     return uploaded(), entries
@@ -1100,15 +1102,15 @@ def upload(paths: str = "in/*", **cells: str) -> tuple[list[str], dict[str, str]
 
 def test_grade_that_was_changed_on_the_platform_stays_until_the_mark_changes() -> None:
     cells, entries = upload("in/bob", bob="10")
-    assert cells == ["75.00"] and entries == {"Bob": "the gradebook had 10, which was replaced by 75.00"}
-    assert upload("in/bob", bob="10")[0] == ["75.00"]  # It wasn't uploaded.
-    assert upload("in/bob", bob="75") == (["75.00"], {})
+    assert cells == {"Bob": "75.00"} and entries == {"Bob": "the gradebook had 10, which was replaced by 75.00"}
+    assert upload("in/bob", bob="10")[0] == {"Bob": "75.00"}  # It wasn't uploaded.
+    assert upload("in/bob", bob="75") == ({}, {})
     for cell, shown in (("10", "10"), ("", "nothing")):
         cells, entries = upload("in/bob", bob=cell)
-        assert cells == [cell] and entries["Bob"].startswith(f"its grade was changed to {shown} after")
+        assert cells == {} and entries["Bob"].startswith(f"its grade was changed to {shown} after")
     assert entries["Bob"].endswith("correct it on the platform (gradebook unchanged)")
     score("Bob", 1.5)
-    assert upload("", bob="20")[0] == ["150.00"]
+    assert upload("", bob="20")[0] == {"Bob": "150.00"}
 
 
 def test_old_mark_replaces_no_grade() -> None:
@@ -1116,14 +1118,14 @@ def test_old_mark_replaces_no_grade() -> None:
     score("cy", 0.5)
     grade()
     cells, entries = upload("in/ann", ann="10", bob="10", cy="10")
-    assert cells == ["100.00", "10", "10"] and "may be newer" in entries["Bob"]
-    assert upload("in/ann", ann="100", bob="", cy="50")[0] == ["100.00", "75.00", "50.00"]
+    assert cells == {"Ann": "100.00"} and "may be newer" in entries["Bob"]
+    assert upload("in/ann", ann="100", bob="", cy="50")[0] == {"Bob": "75.00"}
 
 
 def test_cells_of_students_without_a_mark_or_work() -> None:
     submit("in/ann broken")
     cells, entries = upload("in/ann in/bob", ann="", bob="EX", cy="EX", di="10", ed="0", flo="", gus="")
-    assert cells == ["", "EX", "EX", "10", "0", "0.00", "0.00"]
+    assert cells == {"Flo": "0.00", "Gus": "0.00"}
     assert (
         entries["Ann"]
         == "broken; to change its mark, grade it again or type a score into the CSV (gradebook unchanged)"
@@ -1134,61 +1136,44 @@ def test_cells_of_students_without_a_mark_or_work() -> None:
         "nothing was handed in, but the cell is 10",
     ]
     score("Di", 0.5)
-    assert upload("in/ann", ann="", bob="", di="10")[0] == ["", "75.00", "50.00"]
+    assert upload("in/ann", ann="", bob="", di="10")[0] == {"Bob": "75.00", "Di": "50.00"}
 
 
-def test_export_that_is_filled_in_place() -> None:
-    for _ in range(2):  # The first upload never reaches the platform.
-        export(bob="10")
-        for _ in range(2):
-            grade("in/bob", "csv gradebook=class.csv")
-        assert uploaded(Path("class.csv")) == ["75.00"]
+@pytest.mark.parametrize(("cell", "is_reported"), [("", True), ("0", True), ("60", False)])
+def test_grade_that_has_lost_its_mark_is_reported(cell: str, is_reported: bool) -> None:
+    assert upload("in/bob", ann="", bob="75")[0] == {"Ann": "0.00"}
+    submit("in/ann broken")
+    cells, entries = upload("in/ann", ann=cell, bob="75")
+    assert cells == {} and ("its earlier mark of 0 may be on the platform" in entries["Ann"]) == is_reported
 
 
-def test_export_in_place_does_not_show_that_a_grade_has_arrived() -> None:
-    export(bob="10")
-    grade("in/bob", "csv gradebook=class.csv")
-    grade("in/bob", "csv gradebook=class.csv")
-    assert upload("in/bob", bob="75")[0] == ["75.00"]
-    assert upload("in/bob", bob="10")[0] == ["10"]
-
-
-def test_grade_that_was_there_before_the_mark_does_not_show_that_it_has_arrived() -> None:
-    upload("in/bob", bob="25")
+@pytest.mark.parametrize("first", ["25", "10"], ids=["same export", "export that no run has seen"])
+def test_mark_that_equals_an_old_export_replaces_our_earlier_grade(first: str) -> None:
+    assert upload("in/bob", bob=first)[0] == {"Bob": "75.00"}
     submit("in/bob poor")
-    upload("in/bob", bob="25")
-    assert upload("in/bob", bob="75")[0] == ["25.00"]  # The first upload has arrived late.
+    for _ in range(2):  # The second run replaces the file before it is uploaded.
+        assert upload("in/bob", bob="25") == ({"Bob": "25.00"}, {})
+    assert upload("in/bob", bob="75")[0] == {"Bob": "25.00"}  # Only the first upload has arrived.
 
 
 def test_every_new_export_shows_which_grade_has_arrived() -> None:
     for quality, cell in (("fair", "25"), ("fair", "75"), ("poor", "75"), ("poor", "25")):
         submit(f"in/bob {quality}")
         upload("in/bob", bob=cell)
-    assert upload("in/bob", bob="75")[0] == ["75"]
-
-
-def test_earlier_upload_as_the_class_list() -> None:
-    upload("in/bob", bob="")
-    write_own(Path("class.csv").absolute(), UPLOAD.read_bytes())
-    assert grade("in/bob", "csv=new.csv gradebook=again.csv").errors == []
+    assert upload("in/bob", bob="75")[0] == {}
 
 
 def test_student_cannot_state_the_scale() -> None:
     class_list("Points Possible,,,100;Bob,102,Points Possible,5", "Student,ID,Section,Store (7)")
     grade("in/bob", "csv gradebook")
-    assert uploaded() == ["75.00"]
+    assert uploaded() == {"Bob": "75.00"}
 
 
 def test_each_assignment_has_its_own_grades() -> None:
     upload("in/bob", bob="")
     class_list("Points Possible,,,100;Bob,102,bob,10", "Student,ID,SIS Login ID,Resit (8)")
-    gradebook = grade("in/bob", "csv gradebook").sheet.gradebook
-    assert uploaded() == ["75.00"] and gradebook.is_changed and not gradebook.filled
-    export(bob="75.00")
-    assert not grade("in/bob", "csv gradebook").sheet.gradebook.is_changed
-    export(bob="")
-    submit("in/bob right")
-    assert [*grade("in/bob", "csv gradebook").sheet.gradebook.filled.values()] == ["100.00"]
+    grade("in/bob", "csv gradebook")
+    assert uploaded() == {"Bob": "75.00"}
 
 
 @pytest.mark.parametrize(
@@ -1201,7 +1186,7 @@ def test_each_assignment_has_its_own_grades() -> None:
 def test_no_grade_without_a_scale(rows: str, cause: str) -> None:
     class_list(f"{rows}Ann,101,ann,", "Student,ID,SIS Login ID,Store (7)")
     (entry,) = grade("in/ann", "csv gradebook").attention
-    assert cause in entry and UPLOAD.read_text().endswith("ann,\n")
+    assert cause in entry and uploaded() == {}
 
 
 # -- the records of release 0.9.0 (tests/promises/stored/make_records.sh) -----------------------------------
@@ -1278,7 +1263,7 @@ def test_copy_of_version_1_beside_the_upload() -> None:
     options = enter("without-csv")
     os.rename("export.csv", "class.csv")
     grade(outputs="csv gradebook", **options)
-    assert (marks(), uploaded()) == ({"Ann": 4, "Bob": 2}, ["4.00", "3.00"])
+    assert (marks(), uploaded()) == ({"Ann": 4, "Bob": 2}, {})
 
 
 def test_copy_of_version_1_ends_with_its_output() -> None:
