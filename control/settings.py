@@ -41,7 +41,7 @@ class Arguments:
     seed: int | None = None
     batch_limit = ANSWER_BYTES
     engine: str | None = None
-    hosts: str | None = None
+    hosts: list[str] | None = None
     host_python: str | None = None
     tls_ca: Path | None = None
     tls_cert: Path | None = None
@@ -118,11 +118,11 @@ def _make_engine(arguments: Arguments) -> Engine | None:
     check_files([str(path) for path in tls_files if path])
     authority, certificate, key = tls_files
     try:
-        hosts = () if arguments.hosts is None else tuple(read_hosts(arguments.hosts))
+        hosts = [host for argument in arguments.hosts or () for host in read_hosts(argument)]
     except ValueError as error:
         raise StartupError(str(error)) from error
     return Engine(
-        hosts=hosts,
+        hosts=tuple(dict.fromkeys(hosts)),
         scheduler=(arguments.engine or "").removeprefix(ENGINE),
         authority=authority,
         certificate=certificate,
@@ -182,7 +182,7 @@ def input_files(arguments: Arguments) -> Iterator[str | Path | int | None]:
     """Yield the files that the run reads."""
     yield from (0 if name == "-" else name for name in arguments.scripts or ["-"])
     yield from (arguments.tls_ca, arguments.tls_cert, arguments.tls_key, arguments.place)
-    yield arguments.hosts and os.path.expanduser(arguments.hosts)
+    yield from map(os.path.expanduser, arguments.hosts or ())
     if arguments.data_dir:
         for pattern in ("lock", "clock", "hosts", "fingerprint-*", "discarded-[0-9]*-[0-9]*", "server-*/*"):
             yield from arguments.data_dir.glob(pattern)

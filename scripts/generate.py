@@ -22,6 +22,7 @@ environment.enter(__name__, ("msgpack",))
 
 import argparse
 from collections.abc import Sequence
+from typing import Any
 
 from control.console.command_line import argument_type
 from node.protocol.shaping import loss_of, time_of
@@ -31,6 +32,16 @@ from tools.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 
 class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
     """Shows the defaults."""
+
+
+class _AddSizes(argparse.Action):
+    """Adds to the sizes of an earlier --value-size, but not to the default, which is still text."""
+
+    def __call__(self, _parser: argparse.ArgumentParser, options: argparse.Namespace, sizes: Any, *_: Any) -> None:
+        if isinstance(options.value_size, Sizes):
+            options.value_size.extend(sizes)
+        else:
+            options.value_size = sizes
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -50,7 +61,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--keys", type=at_least(1), default=100, metavar="N", help="number of keys")
     add("--distribution", choices=("uniform", "zipf"), default="uniform", help="popularity distribution of the keys")
     sizes = "value size: N, MIN-MAX, or a weighted list of these, like 16:90,1000-4000:9,40000:1"
-    add("--value-size", type=argument_type(Sizes), default="16", metavar="BYTES", help=sizes)
+    add("--value-size", type=argument_type(Sizes), action=_AddSizes, default="16", metavar="BYTES", help=sizes)
     add(
         "--stabilize-every",
         type=at_least(0),

@@ -50,6 +50,11 @@ class Sizes:
             self._ranges.append((smallest, largest))
             self._weights.append(weight)
 
+    def extend(self, other: Sizes) -> None:
+        """Add the sizes of another distribution, with their weights."""
+        self._ranges += other._ranges
+        self._weights += other._weights
+
     def choose(self, rng: random.Random) -> int:
         """Choose a random size for a value, in bytes."""
         if len(self._ranges) == 1:

@@ -308,6 +308,7 @@ def _add_engine_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("several machines")
     group.add_argument(
         "--hosts",
+        action="append",
         metavar="a,b,c",
         help="run servers and clients on these hosts via ssh, or on the hosts listed in this file",
     )
