@@ -381,6 +381,7 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
         "--submissions",
         type=Path,
         nargs="+",
+        action="extend",
         default=[],
         metavar="PATH",
         help="one folder, archive or file per student, or a Canvas or Moodle bulk download",
@@ -411,7 +412,7 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
 def _add_test_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument_group("tests").add_argument
     add("--init", action="store_true", help="write a starter TESTS/tests.toml and exit")
-    add("--only", nargs="+", default=[], metavar="NAME", help="run only these tests")
+    add("--only", nargs="+", action="extend", default=[], metavar="NAME", help="run only these tests")
     add("--runs", type=at_least(1), metavar="N", help="run each test N times, overriding its settings")
     add("--timeout", type=between(0.001), metavar="SECONDS", help="time limit per run, overriding each test's settings")
     add(
