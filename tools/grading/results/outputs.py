@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
+from base.system.display import listed
 from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
@@ -55,11 +56,11 @@ class GradeOutputs:
         rows = {file.path.name: file.row for file in record.outputs}  # Their folder may have been renamed.
         pages = self.real_paths["feedback"].glob("*.html") if self.pages else ()
         named = [*self._planned_files(), *(WrittenFile(page, "feedback", rows.get(page.name)) for page in pages)]
-        listed = {file.path for file in record.outputs}
+        recorded = {file.path for file in record.outputs}
 
         def is_ours(path: Path) -> bool:
             stamp = read_stamp(path)
-            return stamp.record == record.id if stamp and stamp != Stamp() else path in listed
+            return stamp.record == record.id if stamp and stamp != Stamp() else path in recorded
 
         files = {file.path: file for file in (*named, *record.outputs)}
         return tuple(file for path, file in files.items() if has_content(path) and is_ours(path))
@@ -97,15 +98,26 @@ class GradeOutputs:
         files = [file for file in files if file.path != self.csv and has_content(file.path)]
         edited = set(users_files(file.path for file in files if self.is_class or file.form == "feedback"))
         known = {file.path for file in sheet.record.outputs}
+        unknown = [file for file in files if file.path not in known and file.path not in edited]
+        reasons = {file: reason for file in unknown if (reason := self._why_irreplaceable(file, sheet))}
         found = {}
         for file in files:
             if file.path in edited:
                 reason = "it is not an unchanged output, or was renamed, and marks can only be changed with --csv"
                 found[file.path] = f"{self.shown(file)}: {reason}; move it away"
-            elif file.path not in known and (reason := self._why_irreplaceable(file, sheet)):
-                advice = "name the --csv FILE that has these marks" if self.is_class else "only --csv updates those"
-                found[file.path] = f"{self.shown(file)}: {reason}; {advice}, or write to another path"
+            elif file in reasons:
+                found[file.path] = f"{self.shown(file)}: {reasons[file]}; {self._remedy(reasons)}"
         return found
+
+    def _remedy(self, irreplaceable: Collection[WrittenFile]) -> str:
+        """Say how to keep the marks in these files, and how to discard them. Only the first refusal is shown."""
+        if not self.is_class:
+            return "only --csv updates those, or write to another path"
+        outputs = [self.files[file.form] for file in irreplaceable if file.form != "feedback"]
+        if any(file.form == "feedback" for file in irreplaceable):
+            outputs.append(f"the pages in {self.pages}")
+        to_keep = "name the --csv FILE that has these marks, or write to another path"
+        return f"{to_keep}. To start afresh, delete {listed(outputs)}"
 
     def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet) -> str:
         """Check a file that the run's record, if there is one, doesn't list."""
