@@ -9,7 +9,7 @@ for a hand mark. Correcting its other cells would hide that, so the advice is al
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -123,18 +123,20 @@ def _positions(found: Sequence[str], written: Sequence[str], table: Table, in_or
     positions: dict[int, int] = {}
     spellings: list[Callable[[str], str]] = [str.strip, _as_text, _as_number]
     for spell in spellings if _is_unicode(table) else [*spellings, _in_ascii]:
-        candidates = _indexes(map(spell, written))
-        for spelling, indexes in _indexes(map(spell, found)).items():
+        candidates = _unmatched(written, set(positions.values()), spell)
+        for spelling, indexes in _unmatched(found, positions, spell).items():
             matches = candidates[spelling]
             if len(indexes) <= len(matches) and (in_order or len({written[at] for at in matches}) == 1):
-                positions = dict(zip(indexes, matches, strict=False)) | positions
+                positions.update(zip(indexes, matches, strict=False))
     return [*map(positions.get, range(len(found)))]
 
 
-def _indexes(titles: Iterable[str]) -> dict[str, list[int]]:
+def _unmatched(titles: Sequence[str], matched: Container[int], spell: Callable[[str], str]) -> dict[str, list[int]]:
+    """Return the indexes of the titles that aren't *matched* yet, by their spelling."""
     indexes = defaultdict(list)
     for at, title in enumerate(titles):
-        indexes[title].append(at)
+        if at not in matched:
+            indexes[spell(title)].append(at)
     return indexes
 
 

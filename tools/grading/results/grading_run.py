@@ -82,8 +82,8 @@ class GradingRun:
         return ClassRecord(suite, id=new_id)
 
     def sources(self) -> list[SubmissionSource]:
-        """Return where the work of earlier runs was found."""
-        return [work.source for work in self._stored.works]
+        """Return where the work of earlier runs was found, unless this run forgets it."""
+        return [work.source for work in self._stored.works if work not in self._forgotten]
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""

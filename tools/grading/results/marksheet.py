@@ -256,9 +256,11 @@ class Marksheet:
         if not unchanged.startswith(NO_ANSWER):  # The doubts have that, with more details.
             reasons.append(unchanged)
         text = printable("; ".join(filter(None, dict.fromkeys(reasons))), _MAX_ENTRY_LENGTH)
+        if not text:
+            return ""
         if mark:
             text += "; to remove the hand mark, empty its score"
-        elif self.record.id and doubts:
+        elif self.record.id and (doubts or not result.has_mark):
             remedy = "grade it again" if work else "correct the class list, grade the student's work,"
             text = f"{text.removesuffix('.')}; to change its mark, {remedy} or type a score into the CSV"
         if unchanged and result.has_mark:

@@ -141,7 +141,7 @@ class GradeOutputs:
         """
         errors = attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
         has_folder = self.pages and not errors
-        pages = self.planned_pages(sheet)
+        pages = self.planned_pages(sheet) if has_folder else {}
         files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
         allowed_pages = {at: page for at, page in pages.items() if page.path not in refused}
         record = sheet.record.with_outputs([*files, *allowed_pages.values()])

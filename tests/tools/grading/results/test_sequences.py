@@ -211,6 +211,17 @@ def test_stamp_without_an_id_counts_where_it_is_listed() -> None:
     assert grade("in/ann", "csv feedback").errors == []
 
 
+def test_refusal_after_a_deleted_record_says_how_to_start_afresh() -> None:
+    grade(outputs="csv json feedback")
+    CSV.unlink()
+    RECORD.unlink()
+    assert refusal(outputs="csv json feedback").endswith("To start afresh, delete marks.json and the pages in pages")
+    os.remove("marks.json")
+    for page in Path("pages").glob("*.html"):
+        page.unlink()
+    assert (grade("in/ann", "csv json feedback").errors, marks()) == ([], {"ann": 1})
+
+
 def test_damaged_record_is_not_replaced() -> None:
     grade()
     CSV.unlink()
@@ -366,6 +377,14 @@ def test_reported_errors_are_not_listed_again() -> None:
         "Ann": "broken",
     }
     assert outcome.sheet.problems() == ["ann: broken", "bob: broken", "di: broken"]
+
+
+def test_reported_error_that_leaves_a_cell_empty_has_a_remedy() -> None:
+    export(ann="")
+    submit("in/ann broken")
+    (entry,) = grade("in/ann", "csv gradebook", without_errors=True).attention
+    assert "to change its mark, grade it again" in entry
+    assert grade("in/ann", without_errors=True).attention == []
 
 
 def test_failure_of_the_machine_is_reported_once() -> None:
@@ -691,6 +710,16 @@ def test_upload_that_is_given_alone_is_read_like_the_others() -> None:
     assert [*marks()] == ["hw_1_2025_ann", "hw_1_2025_bob"]
 
 
+def test_forgotten_work_does_not_decide_how_new_work_is_read() -> None:
+    """Two files with one file id aren't from Canvas, but one is."""
+    export(ann="")
+    copies = ["old/ann_101_901_a.py", "old/ann_101_901_b.py"]
+    hand_in(Path(), dict.fromkeys(copies, "ann poor") | {"new/ann_101_901_master": "ann right"})
+    grade("old/*")
+    grade("new/*", forget=copies)
+    assert marks() == {"Ann": 1}
+
+
 def test_later_work_in_a_folder_that_is_named_like_all_others() -> None:
     submit("in/ann/kvs right", "in/bob/kvs right", "late/Ann/kvs fair")
     class_list("ANN,Ann;bob,Bob")
@@ -917,9 +946,20 @@ def test_csv_in_a_code_page() -> None:
     assert hand_marked() == ["Ян Ли"]
 
 
+def test_damaged_name_beside_an_intact_one_keeps_its_hand_mark() -> None:
+    pytest.importorskip("chardet")
+    class_list("ann,Müller;bob,Műller")
+    grade("in/ann in/bob")
+    score("Műller", 0.5)
+    CSV.write_bytes(CSV.read_text("utf-8-sig").encode("cp1252", "replace"))
+    grade("in/ann")
+    assert marks() == {"Müller": 1, "Műller": 0.5}
+
+
 def test_tests_whose_names_became_the_same_number() -> None:
     table = Table(CSV, [], 0, ",", b"", "utf-8")
     assert _positions(["1", "1"], ["01", "1"], table, in_order=True) == [0, 1]
+    assert _positions(["1.0", "1"], ["1", "01"], table, in_order=True) == [1, 0]
     assert _positions(["?"], ["я"], table) == [None]
 
 
@@ -1088,6 +1128,15 @@ def test_page_that_is_edited_or_blocked_during_a_run_costs_only_itself() -> None
     assert (len(errors), page.read_text(), pages(), marks()) == (2, "notes", ["ann", "bob", "cy"], FIRST)
     assert "cy.html" not in RECORD.read_text()
     assert len(grade(outputs="csv feedback=other", meanwhile=Path("other").touch).errors) == 1
+
+
+def test_pages_whose_folder_could_not_be_made_are_not_recorded() -> None:
+    """Otherwise the record would later claim the pages of release 0.10.0 that are moved there."""
+    grade(outputs="csv feedback", meanwhile=Path("pages").touch)
+    os.remove("pages")
+    os.mkdir("pages")
+    write_own(Path("pages/ann.html").absolute(), b"<p><!-- made from a record of marks -->\n")
+    assert "this record doesn't list it" in refusal(outputs="csv feedback")
 
 
 # -- the gradebook ------------------------------------------------------------------------------------------
