@@ -15,10 +15,10 @@ from tools.grading.judging.case import Case
 from tools.grading.results.csv_edits import with_edits
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import GradeOutputs, attempt, is_left
+from tools.grading.results.outputs import GradeOutputs, attempt
 from tools.grading.results.record import ClassRecord
 from tools.grading.results.record_file import START_AFRESH, damaged, has_content, read_record, record_path
-from tools.grading.results.record_version_1 import records_of, replace_copies_by_stamps
+from tools.grading.results.record_version_1 import Migration, copies_of
 from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 
 
@@ -28,7 +28,8 @@ def check_csv_place(csv: Path, folders: Collection[Path]) -> None:
         if Path(os.path.realpath(folder)) in csv.parents:
             cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
             old = [
-                f", and rename {os.path.relpath(file)} to {record_path(csv).name} beside it" for file in records_of(csv)
+                f", and rename {os.path.relpath(file)} to {record_path(csv).name} beside it"
+                for file in copies_of([csv])
             ]
             raise OutputError(f"{os.path.relpath(csv)}: {cause}; put it elsewhere{''.join(old[:1])}")
 
@@ -47,6 +48,7 @@ class GradingRun:
         """Read the record. Raises OutputError."""
         self._outputs, self._cases, self._roster = outputs, cases, roster
         self._given = {Path(os.path.abspath(path)) for path in submissions}
+        self._migration = Migration(outputs)
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
         self._forgotten = [*filter(None, map(self._stored.work_named, forget))]
@@ -62,9 +64,8 @@ class GradingRun:
         A record counts while its CSV file or any other output is left, so deleting them all starts afresh.
         """
         suite, new_id = self._outputs.suite, os.urandom(8).hex()
-        others = [file for path in self._outputs.real_paths.values() if is_left(path) for file in records_of(path)]
-        for file in [*records_of(csv), *others]:
-            record = read_record(file, csv, suite.folder, self._given)
+        for file in filter(has_content, [record_path(csv), *self._migration.find_records(csv)]):
+            record = read_record(file, suite.folder, self._given, self._migration.convert)
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
             if not has_content(csv) and not record.outputs:
@@ -87,9 +88,11 @@ class GradingRun:
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
-        files = [file for path in self._result_paths for file in (path, *records_of(path), *path.glob("*.html"))]
+        files = set(copies_of(self._result_paths))
+        for path in self._result_paths:
+            files.update([path, record_path(path)], path.glob("*.html"))
         earlier = {work.source.path for work in self._stored.works}
-        return [*filter(os.path.isfile, files), *filter(os.path.exists, earlier)]
+        return [*filter(os.path.isfile, sorted(files)), *filter(os.path.exists, earlier)]
 
     def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
         """Return the sheet with this run's work still ungraded, and the submissions that are `due` there.
@@ -113,7 +116,7 @@ class GradingRun:
         """Raise OutputError if writing the planned sheet would destroy anything."""
         if self._outputs.csv:
             check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
-        if refusals := [*self._outputs.refusals(sheet).values()]:
+        if refusals := [*self._outputs.refusals(sheet, self._migration.recorded_outputs).values()]:
             raise OutputError(refusals[0])
         earlier = self._stored
         is_edited = earlier.suite.digest != self._outputs.suite.digest
@@ -140,13 +143,14 @@ class GradingRun:
         except OutputError as error:
             assert csv
             sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
-        refusals |= self._outputs.refusals(sheet)
+        refusals |= self._outputs.refusals(sheet, self._migration.recorded_outputs)
         if gradebook and self._outputs.real_paths.get("gradebook") not in refusals:
             gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
-        errors = self._outputs.write_files(sheet, refusals, progress)
+        errors = attempt(self._migration.remove_leftovers)
+        errors += self._outputs.write_files(sheet, refusals, progress)
         if csv and not errors:
-            errors = attempt(replace_copies_by_stamps, self._stored, csv)
+            errors = attempt(self._migration.complete, self._stored, csv)
         return sheet, [*(line for refusal in refusals.values() for line in refusal.splitlines()), *errors]
 
     def current_digest(self, work: RecordedSubmission) -> str:

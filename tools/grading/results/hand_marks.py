@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from tools.grading.intake.roster import Student
 from tools.grading.results.record import ClassRecord, HandMark, RowKey
-from tools.grading.results.record_version_1 import ends_with_team
 
 _BY_ID = "student with the id "
 
@@ -41,7 +40,7 @@ def assign_hand_marks(
         if not key.student:
             indexes = same_work
         elif (own := by_student.get(key.student)) is not None:
-            indexes = [] if ends_with_team(key) and own not in same_work else [own]
+            indexes = [] if key.ends_with_team and own not in same_work else [own]
         else:
             indexes = _with_same_name(key, same_work, rows) or _with_no_other_claim(key, same_work, rows, record)
         if not indexes and key.student:

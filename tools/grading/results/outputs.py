@@ -21,7 +21,6 @@ from tools.grading.results.feedback import render_pages
 from tools.grading.results.marksheet import Marksheet
 from tools.grading.results.record import ClassRecord, SuiteStamp, WrittenFile
 from tools.grading.results.record_file import has_content, record_path, save_record
-from tools.grading.results.record_version_1 import records_of, remove_copies
 from tools.grading.results.reporters import made_unique, render
 from tools.grading.results.stamps import Stamp, read_stamp, stamped
 
@@ -92,14 +91,17 @@ class GradeOutputs:
     def _planned_files(self) -> list[WrittenFile]:
         return [WrittenFile(path, form) for form, path in self.real_paths.items() if form != "feedback"]
 
-    def refusals(self, sheet: Marksheet) -> dict[Path, str]:
-        """Say, by real path, which files can't be written without destroying something."""
+    def refusals(self, sheet: Marksheet, recorded: Collection[Path]) -> dict[Path, str]:
+        """Say, by real path, which files can't be written without destroying something.
+
+        The *recorded* outputs were made from a record, even if they have no stamp.
+        """
         files = [*self._planned_files(), *self.planned_pages(sheet).values()]
         files = [file for file in files if file.path != self.csv and has_content(file.path)]
         edited = set(users_files(file.path for file in files if self.is_class or file.form == "feedback"))
         known = {file.path for file in sheet.record.outputs}
         unknown = [file for file in files if file.path not in known and file.path not in edited]
-        reasons = {file: reason for file in unknown if (reason := self._why_irreplaceable(file, sheet))}
+        reasons = {file: reason for file in unknown if (reason := self._why_irreplaceable(file, sheet, recorded))}
         found = {}
         for file in files:
             if file.path in edited:
@@ -119,7 +121,7 @@ class GradeOutputs:
         to_keep = "name the --csv FILE that has these marks, or write to another path"
         return f"{to_keep}. To start afresh, delete {listed(outputs)}"
 
-    def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet) -> str:
+    def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet, recorded: Collection[Path]) -> str:
         """Check a file that the run's record, if there is one, doesn't list."""
         stamp = read_stamp(file.path)
         if stamp and stamp.students is not None:
@@ -127,7 +129,7 @@ class GradeOutputs:
             return "it has the marks of students whose work this run doesn't have" * is_larger
         if stamp == Stamp() and self.csv:
             return "it has the marks of a class, and this record doesn't list it under this path"
-        if stamp or records_of(file.output):
+        if stamp or file.output in recorded or has_content(record_path(file.output)):
             return f"it has the marks of a class, from {'another' if self.csv else 'a'} record"
         if self.is_class:
             return "it has no record of marks to restore it from"
@@ -145,8 +147,6 @@ class GradeOutputs:
         files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
         allowed_pages = {at: page for at, page in pages.items() if page.path not in refused}
         record = sheet.record.with_outputs([*files, *allowed_pages.values()])
-        deleted = [path for path in self.real_paths.values() if path != self.csv and not is_left(path)]
-        errors += attempt(remove_copies, deleted)
         if failure := self._save(replace(record, tables=(*record.tables, sheet.table())), sheet):
             sheet.gradebook = None
             return errors + failure

@@ -69,6 +69,11 @@ class RowKey(NamedTuple):
     is_shared: bool = False
     """Whether the work is a team's."""
 
+    @property
+    def ends_with_team(self) -> bool:
+        """Whether a hand mark is dropped when its student leaves the team, as those from release 0.9.0 are."""
+        return self.is_shared and not self.name
+
 
 class HandMark(NamedTuple):
     """A change that the teacher has made to a score."""

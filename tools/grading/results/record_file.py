@@ -10,12 +10,12 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
 from tools.grading.results.record import ClassRecord
-from tools.grading.results.record_version_1 import convert
 from tools.grading.results.typed_json import from_json, to_json
 
 VERSION = 3
@@ -60,8 +60,8 @@ def locked(csv: Path, on_wait: Callable[[], object]) -> Iterator[None]:
                         path.unlink()
 
 
-def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
-    """Read the record for *csv* from *file*. Raises OutputError.
+def read_record(file: Path, tests: Path, given: Collection[Path], convert: Callable[[Any, Path], Any]) -> ClassRecord:
+    """Read a record, after *convert* has brought its JSON to version 2 or later. Raises OutputError.
 
     Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
     at the record's former folder instead. The one of the two counts from which more of them lead to this run's *tests*
@@ -71,8 +71,7 @@ def read_record(file: Path, csv: Path, tests: Path, given: Collection[Path]) -> 
         data = load_json(file.read_bytes())
         if data["version"] > VERSION:
             raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
-        if data["version"] == 1:
-            data = convert(data, file, csv)
+        data = convert(data, file)
         if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
             raise ValueError
         folders = dict.fromkeys([file.parent, Path(data["folder"])])
