@@ -74,7 +74,7 @@ from tools.grading.judging.suite import (
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook, check_is_not_upload
 from tools.grading.results.grading_run import GradingRun, check_csv_place
-from tools.grading.results.marksheet import Marksheet, errors_of
+from tools.grading.results.marksheet import AttentionList, Marksheet, errors_of
 from tools.grading.results.outputs import GradeOutputs, is_file_path
 from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
@@ -199,7 +199,8 @@ def _grade_and_write(options: argparse.Namespace, suite: Suite, outputs: GradeOu
     write_errors += outputs.write_streams(sheet)
     print_messages("error", write_errors)
     if not isinstance(stopped, Exception):
-        attention = sheet.attention(run.current_digest, not (_prints_text(options) and options.is_class))
+        repeats_errors = _prints_text(options) and options.is_class  # The results have scrolled them away.
+        attention = AttentionList(sheet, run.current_digest, without_errors=not repeats_errors).entries()
         _print_closing_notes(options, suite, sheet.gradebook, workers.notes, attention)
     if stopped:
         raise stopped

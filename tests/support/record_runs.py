@@ -22,7 +22,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
 from tools.grading.results.gradebook import Gradebook, check_is_not_upload
 from tools.grading.results.grading_run import GradingRun
-from tools.grading.results.marksheet import Marksheet
+from tools.grading.results.marksheet import AttentionList, Marksheet
 from tools.grading.results.outputs import GradeOutputs
 from tools.grading.results.record import stamp_of
 from tools.grading.results.record_file import locked
@@ -96,7 +96,7 @@ def run(
         gradebook = Gradebook(students, test.settings.points, column) if "gradebook" in named else None
         sheet, errors = grading.finish(results, gradebook, lambda _: None)
     errors += outputs.write_streams(sheet)
-    attention = [*sheet.attention(grading.current_digest, without_errors)]
+    attention = [*AttentionList(sheet, grading.current_digest, without_errors).entries()]
     return Outcome(attention, errors, {result.built for result in results.values()}, printed, sheet)
 
 

@@ -15,7 +15,7 @@ from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.marksheet import Marksheet
+from tools.grading.results.marksheet import AttentionList, Marksheet
 from tools.grading.results.record import ClassRecord, stamp_of
 from tools.grading.results.recorded_submission import RecordedResult, RecordedRuns, RecordedSubmission
 
@@ -110,7 +110,7 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
         row["ID" if "ID" in row else "Identifier"]: row for row in csv.DictReader(gradebook.to_text().splitlines())
     }
     grades = {key.removeprefix("Participant "): row[rows[0][-1]] for key, row in uploaded.items()}
-    entries = by_title(sheet.attention(lambda work: work.digest))
+    entries = by_title(AttentionList(sheet, lambda work: work.digest).entries())
     listed = {one.id: entries.get(one.title, "").endswith("(gradebook unchanged)") for one in students}
     return [grades.get(one.id, "") for one in students], listed
 
