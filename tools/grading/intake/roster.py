@@ -95,6 +95,11 @@ class Table:
         """Return the normalised column headers."""
         return [normalise(cell) for cell in self.rows[self.header_row]]
 
+    def cell(self, row: int, column: int) -> str:
+        """Return a cell without the whitespace around it, or "" if its row is too short."""
+        cells = self.rows[row]
+        return cells[column].strip() if column < len(cells) else ""
+
 
 @dataclass(frozen=True)
 class Roster(Table):

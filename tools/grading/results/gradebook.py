@@ -14,20 +14,14 @@ import codecs
 import csv
 import io
 import os
-import re
 from collections.abc import Mapping
 from decimal import Decimal
 from pathlib import Path
 from typing import NamedTuple
 
-from base.system.display import listed
 from control.own_outputs import users_files
-from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise
-
-_CANVAS_ASSIGNMENT = re.compile(r"(?P<title>.*) \((?P<id>\d+)\)")
-
-_CANVAS_TOTAL = re.compile(r"(Current|Final) (Score|Points|Grade)|Override (Score|Grade)")
-"""Canvas imports no column with such words in its title (canvas-lms, lib/gradebook_importer.rb)."""
+from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student
+from tools.grading.results.grade_column import CANVAS_ASSIGNMENT, GradeColumn, canonical, canvas_maximums
 
 _KEPT_COLUMNS = {
     RosterKind.CANVAS: (
@@ -41,15 +35,6 @@ _KEPT_COLUMNS = {
 _EXEMPT = ("EX", "N/A")
 """Canvas's cells for a student who is excused from the assignment, or was not given it."""
 
-_MOODLE_NUMBER = re.compile(r"(?P<whole>[0-9]{1,9})(?:(?P<point>[.,])(?P<decimals>[0-9]{1,9}))?")
-"""Moodle writes as many decimals as the site chooses, and never groups digits: 100.000 is a hundred."""
-
-_CANVAS_NUMBER = re.compile(
-    r"(?P<whole>[0-9]{1,9})"
-    r"(?:(?P<thousands>(?P<separator>[.,'\s])[0-9]{3}(?=.))?(?!(?P=separator))(?P<point>[.,])(?P<decimals>[0-9]{1,2}))?"
-)
-"""Canvas writes two decimals, which a spreadsheet may drop, and may group digits. So 1.000 can't be read."""
-
 
 class EnteredGrade(NamedTuple):
     """What the record remembers of one cell."""
@@ -62,27 +47,15 @@ class EnteredGrade(NamedTuple):
 
 
 class Gradebook:
-    """The grade column of an exported class list."""
+    """The grades that one run enters, given an export."""
 
     def __init__(self, roster: Roster, points: float, assignment: str | None = None) -> None:
-        """Choose the column for scores out of *points*. Raises RosterError.
+        """Prepare for scores out of *points*. Raises RosterError.
 
         *assignment* is the title or id of a Canvas assignment.
         """
-        self._roster = roster
-        self._points = Decimal(str(points))
-        if roster.kind is RosterKind.PLAIN:
-            raise RosterError(f"{roster.path}: --gradebook needs a Canvas gradebook or a Moodle grading worksheet")
-        if roster.kind is RosterKind.CANVAS:
-            self._column = _canvas_column(roster, assignment)
-            source, syntax, cells = "Points Possible", _CANVAS_NUMBER, _canvas_maximums(roster, self._column)
-        else:
-            self._column, column = _moodle_column(roster, "Grade"), _moodle_column(roster, "Maximum grade")
-            source, syntax = "Maximum grade", _MOODLE_NUMBER
-            cells = {_cell(roster.rows[student.row], column) for student in roster.students()}
-        self._syntax = syntax
-        header = _CANVAS_ASSIGNMENT.fullmatch(roster.columns[self._column])
-        self._assignment = header["id"] if header else ""
+        self._roster, self._points = roster, Decimal(str(points))
+        self._column = GradeColumn(roster, assignment)
         self.entered: dict[str, EnteredGrade] = {}
         """What to remember for the next run, by assignment and student."""
         self.grades: dict[Student, str] = {}
@@ -93,20 +66,22 @@ class Gradebook:
         """Why a cell was not filled in, if it wasn't."""
         self.notes: dict[Student, str] = {}
         """A description of each row of the upload that needs no warning."""
-        number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
-        self._decimal_point = (number and number["point"]) or "."
-        self.maximum = _value(number) if number else Decimal(0)
+
+    @property
+    def maximum(self) -> Decimal:
         """The assignment's points on the platform, or 0 if they are unknown."""
-        self.problem = ""
-        """Why scores can't be scaled to the platform's points, if so. No grade may be entered then."""
+        return self._column.maximum
+
+    @property
+    def problem(self) -> str:
+        """Why scores can't be scaled to the platform's points, or "". No grade may be entered if they can't."""
         if not self.maximum:
-            found = f"its {source} is {listed(map(repr, sorted(cells)))}" if any(cells) else f"it has no {source}"
-            self.problem = (
-                f"No grade was entered, because {roster.path} doesn't say clearly what the assignment is worth: "
-                f"{found}. Give the assignment its points, and use a new export without editing it."
-            )
-        elif not points:
-            self.problem = "No grade was entered, because the tests are worth 0 points."
+            cause = f"{self._roster.path} doesn't say clearly what the assignment is worth"
+            remedy = "Give the assignment its points, and use a new export without editing it."
+            return f"No grade was entered, because {cause}: {self._column.describe_maximum()}. {remedy}"
+        if not self._points:
+            return "No grade was entered, because the tests are worth 0 points."
+        return ""
 
     def recall(self, entered: Mapping[str, EnteredGrade]) -> None:
         """Continue after earlier uploads."""
@@ -118,7 +93,7 @@ class Gradebook:
         A score that *is_current* comes from this run, so it is newer than the export if it has changed. The 0 of a
         student whose work *is_missing* replaces no grade but our own.
         """
-        cell = self._exported(student)
+        cell = self._column.cell(student)
         if cell.upper() in _EXEMPT:
             finding = "nothing was handed in" if is_missing else "it was graded"
             return f"{finding}, but the cell is {cell}"
@@ -126,7 +101,7 @@ class Gradebook:
             return "Moodle says that this grade can't be changed, and would skip the row"
 
         grade, key = self._scaled(score), self._key(student)
-        old, new = self._plain(cell), _spelled(grade)
+        old, new = self._column.canonical_cell(student), canonical(grade)
         last = self.entered.get(key)
         is_same_mark = last is not None and last.score == score
         older = last.older if last else ()
@@ -154,7 +129,7 @@ class Gradebook:
     def skip(self, student: Student) -> None:
         """Leave out a student who has no mark. Warn if the platform may still show a mark that was entered before."""
         last = self.entered.get(self._key(student))
-        if last and self._plain(self._exported(student)) in last.older:
+        if last and self._column.canonical_cell(student) in last.older:
             self.warnings[student] = (
                 f"its earlier mark of {last.score:g} may be on the platform, and no upload removes it"
             )
@@ -163,48 +138,37 @@ class Gradebook:
         """Return the upload. It has no row Points Possible, since Canvas would read that too."""
         roster, buffer = self._roster, io.StringIO()
         kept = {roster.columns.index(title) for title in _KEPT_COLUMNS[roster.kind] if title in roster.columns}
-        columns = sorted({*kept, self._column})
+        columns = sorted({*kept, self._column.index})
         delimiter = ";" if roster.delimiter == ";" else ","  # Neither platform reads tabs.
         line_end = "\r\n" if b"\r\n" in roster.raw else "\n"
         if roster.raw.startswith(codecs.BOM_UTF8):
             buffer.write("\ufeff")
         writer = csv.writer(buffer, delimiter=delimiter, lineterminator=line_end)
-        writer.writerow(_cell(roster.rows[roster.header_row], column) for column in columns)
+        writer.writerow(roster.cell(roster.header_row, column) for column in columns)
         for student, grade in self.grades.items():
-            cells = {column: _cell(roster.rows[student.row], column) for column in columns}
-            cells[self._column] = grade
+            cells = {column: roster.cell(student.row, column) for column in columns}
+            cells[self._column.index] = grade
             writer.writerow(cells.values())
         return buffer.getvalue()
 
     def _add_row(self, student: Student, grade: Decimal) -> None:
-        cell, text = self._exported(student), self._format(grade)
+        cell, text = self._column.cell(student), self._column.format(grade)
         self.grades[student] = text
         if not cell:
             self.notes[student] = f"{text} in an empty cell"
-        elif self._plain(cell) == _spelled(grade):
+        elif self._column.canonical_cell(student) == canonical(grade):
             self.notes[student] = f"{text}, as in the export, because an earlier upload had another grade"
         else:
             self.warnings[student] = f"the gradebook had {cell}, which was replaced by {text}"
 
     def _key(self, student: Student) -> str:
-        return f"{self._assignment}/{student.id}"
-
-    def _exported(self, student: Student) -> str:
-        return _cell(self._roster.rows[student.row], self._column)
+        return f"{self._column.id}/{student.id}"
 
     def _scaled(self, score: float) -> Decimal:
         grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
         if self._roster.kind is RosterKind.MOODLE:  # Only Canvas takes extra credit.
             return min(grade, self.maximum)
         return grade
-
-    def _format(self, grade: Decimal) -> str:
-        return str(grade).replace(".", self._decimal_point)
-
-    def _plain(self, cell: str) -> str:
-        """Spell equal grades alike."""
-        number = self._syntax.fullmatch(cell)
-        return _spelled(_value(number)) if number else cell
 
 
 def check_is_not_upload(roster: Roster) -> None:
@@ -230,67 +194,6 @@ def _has_form_of_upload(roster: Roster) -> bool:
         return False
     if roster.kind is RosterKind.MOODLE:
         return True
-    is_assignment = _CANVAS_ASSIGNMENT.fullmatch(others[0]) is not None
-    has_points_row = bool(_canvas_maximums(roster, roster.columns.index(others[0])))
+    is_assignment = CANVAS_ASSIGNMENT.fullmatch(others[0]) is not None
+    has_points_row = bool(canvas_maximums(roster, roster.columns.index(others[0])))
     return is_assignment and not has_points_row
-
-
-def _spelled(grade: Decimal) -> str:
-    return f"{grade.normalize():f}"
-
-
-def _value(number: re.Match[str]) -> Decimal:
-    thousands = number.groupdict().get("thousands") or ""
-    return Decimal(f"{number['whole']}{thousands[1:]}.{number['decimals'] or 0}")
-
-
-def _moodle_column(roster: Roster, title: str) -> int:
-    count = roster.columns.count(normalise(title))
-    if count == 0:
-        raise RosterError(f"{roster.path}: it has no column {title}; the assignment must be graded in points")
-    if count > 1:
-        raise RosterError(f"{roster.path}: it has {count} columns named {title}; keep only one")
-    return roster.columns.index(normalise(title))
-
-
-def _canvas_maximums(roster: Roster, column: int) -> set[str]:
-    """Return the cells that state an assignment's points. An unedited export has exactly one."""
-    students = {student.row for student in roster.students()}
-    others = (row for number, row in enumerate(roster.rows) if number not in students)
-    return {_cell(row, column) for row in others if "points possible" in map(normalise, row)}
-
-
-def _canvas_assignments(roster: Roster) -> dict[int, re.Match[str]]:
-    """Find the columns of assignments. Totals have no points, but may look alike, as "Final Score (2027)" does."""
-    headers = map(_CANVAS_ASSIGNMENT.fullmatch, map(str.strip, roster.rows[roster.header_row]))
-    return {
-        column: header
-        for column, header in enumerate(headers)
-        if header
-        and (
-            not _CANVAS_TOTAL.search(header[0]) or any(map(_CANVAS_NUMBER.fullmatch, _canvas_maximums(roster, column)))
-        )
-    }
-
-
-def _canvas_column(roster: Roster, assignment: str | None) -> int:
-    assignments = _canvas_assignments(roster)
-    if not assignments:
-        raise RosterError(f"{roster.path}: it has no assignment; create one in Canvas and export the gradebook again")
-    chosen = [
-        column
-        for column, header in assignments.items()
-        if assignment is None or normalise(assignment) in map(normalise, header.group(0, "title", "id"))
-    ]
-    if len(chosen) != 1:
-        titles = listed(repr(header[0]) for header in assignments.values())
-        raise RosterError(f"{roster.path}: choose one assignment with --column; it has {titles}")
-    title = assignments[chosen[0]]["title"]
-    if reserved := _CANVAS_TOTAL.search(title):
-        cause = f"Canvas would not import {title!r}, because the title contains {reserved[0]!r}"
-        raise RosterError(f"{roster.path}: {cause}; rename the assignment, and export the gradebook again")
-    return chosen[0]
-
-
-def _cell(row: list[str], column: int) -> str:
-    return row[column].strip() if column < len(row) else ""
