@@ -27,7 +27,7 @@ import re
 import shlex
 import signal
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -147,10 +147,11 @@ def _run(options: argparse.Namespace) -> int:
     files = {form: str(path) for form in (*FORMATS, "gradebook") if (path := getattr(options, form))}
     stamp = stamp_of(options.tests, options.only, suite.cases)
     outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, suite.problems)
-    if outputs.csv:
-        check_csv_place(outputs.csv, [options.tests, *options.submissions])
+    if not outputs.csv:
+        return _grade_and_write(options, suite, outputs)
+    check_csv_place(outputs.csv, [options.tests, *options.submissions])
     waiting = [f"{options.csv}: waiting for another run that writes to it"]
-    with locked(outputs.csv, lambda: print_messages("note", waiting)) if outputs.csv else nullcontext():
+    with locked(outputs.csv, lambda: print_messages("note", waiting)):
         return _grade_and_write(options, suite, outputs)
 
 
@@ -273,8 +274,12 @@ def _prepare_class(
 
 def _errors(submissions: Sequence[Submission], problems: Sequence[tuple[str, Fault]], scratch: Path) -> list[str]:
     """Describe the problems that are errors, with the paths that the teacher has given."""
-    paths = (one.origin if one.origin and not one.origin.is_relative_to(scratch) else one.name for one in submissions)
-    return errors_of((path, *problem) for path, problem in zip(paths, problems, strict=True))
+
+    def label(submission: Submission) -> object:
+        is_given_by_path = submission.origin and not submission.origin.is_relative_to(scratch)
+        return submission.origin if is_given_by_path else submission.name
+
+    return errors_of((label(one), *problem) for one, problem in zip(submissions, problems, strict=True))
 
 
 def _grade(
@@ -311,10 +316,11 @@ def _print_closing_notes(
 ) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
-    lines = []
+    lines: list[str] = []
     if gradebook and not quiet:
         lines += _describe_upload(options, suite, gradebook)
-    lines += [] if quiet and options.no_namespaces else notes
+    if not (quiet and options.no_namespaces):
+        lines += notes
     lines = [printable(line, MAX_MESSAGE_LENGTH) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]

@@ -100,7 +100,9 @@ class Locator:
             return Location(self.root, problem=self._unpack_error)
         levels, any_name = self._levels(self._expected_file), False
         candidates = next(levels, [])
-        unseen = [*self._errors, *([_TOO_DEEP] if self._is_too_deep and not candidates else [])]
+        unseen = list(self._errors)
+        if self._is_too_deep and not candidates:
+            unseen.append(_TOO_DEEP)
         if not candidates and not self._errors and not self._rules.master and not self._rules.build:
             levels, any_name = self._levels(_programs), True
             candidates = next(levels, [])
@@ -177,9 +179,10 @@ class Locator:
 
     def _expected_file(self, folder: Path) -> list[Path]:
         """Return the first file in a folder that the rules refer to, if there is one."""
-        for name in () if self._rules.master else PROGRAMS:
-            if actual := actual_name(folder, name):
-                return [folder / actual]
+        if not self._rules.master:
+            for name in PROGRAMS:
+                if actual := actual_name(folder, name):
+                    return [folder / actual]
         for pattern in _patterns(f"{self._rules.master} {self._rules.build}"):
             if actual := actual_name(folder, pattern) or min(glob(pattern, root_dir=folder), default=None):
                 return [folder / actual]
@@ -203,7 +206,9 @@ def actual_name(folder: Path, name: str) -> str | None:
     wanted = folder / name
     if os.path.isfile(wanted):
         return name
-    for path in sorted(wanted.parent.iterdir()) if os.path.isdir(wanted.parent) else ():
+    if not os.path.isdir(wanted.parent):
+        return None
+    for path in sorted(wanted.parent.iterdir()):
         if path.name.lower() == wanted.name.lower() and exists(path) and path.is_file():
             return str(path.relative_to(folder))
     return None

@@ -134,8 +134,9 @@ class _Directory:
         members = self._by_bare_team[_bare(name)]
         others = [] if submission.account else self._by_bare_key[normalise(name)]
         claims = [_Claim(one, one.team, _doubt_about_team(name, one, submission.account)) for one in members]
-        doubt = f"the submission {name} has this student's number, but may be a group's"
-        doubt = doubt if self._by_team_number[name] else ""
+        doubt = ""
+        if self._by_team_number[name]:
+            doubt = f"the submission {name} has this student's number, but may be a group's"
         return claims + [_Claim(one, one.row, doubt) for one in others if one not in members]
 
     def _named(self, name: str) -> list[_Claim]:

@@ -302,7 +302,8 @@ def _locate(submission: Submission, root: Path) -> Submission:
     if missing:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
-    guess, doubts = location.note if location.program else "", (*submission.doubts, *location.doubts)
+    guess = location.note if location.program else ""
+    doubts = (*submission.doubts, *location.doubts)
     located = replace(submission, folder=root, cwd=cwd, programs=programs, guess=guess, doubts=doubts)
     return located.with_note(location.note)
 
@@ -385,7 +386,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
         missing = " or ".join(name.removeprefix("./") for name in wanted)
         entries = folders.visible_entries(cwd) or sorted(cwd.iterdir())
         present = abbreviate([path.name if exists(path) else f"a broken link {path.name}" for path in entries])
-        raise SubmissionError(f"there is no {missing} in it{present and ', only '}{present}")
+        instead = f", only {present}" if present else ""
+        raise SubmissionError(f"there is no {missing} in it{instead}")
     if _leads_outside(cwd / program, submission):
         raise SubmissionError(f"{program} is a link to a file outside the submission")
     if program != name:

@@ -9,9 +9,10 @@ for a hand mark. Correcting its other cells would hide that, so the advice is al
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from control.output_paths import OutputError
 from tools.grading.intake.roster import RosterError, Table, read_table
@@ -37,6 +38,12 @@ class _ChangeError(Exception):
     """A change is not a hand mark. Each argument is a line of the message."""
 
 
+class _Edits(NamedTuple):
+    hand_marks: list[HandMark]
+    rows: list[WrittenRow]
+    """The written rows, with the scores of these hand marks."""
+
+
 def read_marks_table(path: Path) -> Table | None:
     """Read a file of `--csv`, or return None for one of another kind. Raises OutputError."""
     try:
@@ -47,44 +54,74 @@ def read_marks_table(path: Path) -> Table | None:
 
 def with_edits(record: ClassRecord, csv: Path, time: int) -> ClassRecord:
     """Add the hand marks in a CSV file to its record, for a run at this *time*. Raises OutputError."""
-    found, complaints = [], (f"it no longer has the columns submission and score. {_UNDO}",)
-    if table := read_marks_table(csv):
-        for written in record.tables:
-            try:
-                found.append(_compare(table, written, time))
-            except _ChangeError as error:
-                complaints = error.args
-    if not found:
-        raise OutputError("\n".join(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
-    hand_marks, rows = min(found, key=lambda edits: len(edits[0]))
-    return replace(record, hand_marks=(*record.hand_marks, *hand_marks), tables=(tuple(rows),))
+    table = read_marks_table(csv)
+    if table is None:
+        raise _refusal(csv, [f"it no longer has the columns submission and score. {_UNDO}"])
+    readings: list[_Edits] = []
+    complaints: Sequence[str] = ()
+    for written in record.tables:  # After a killed run, the file may stem from either of two.
+        try:
+            readings.append(_compare(table, written, time))
+        except _ChangeError as error:
+            complaints = error.args
+    if not readings:
+        raise _refusal(csv, complaints)
+    edits = min(readings, key=lambda reading: len(reading.hand_marks))
+    return replace(record, hand_marks=(*record.hand_marks, *edits.hand_marks), tables=(tuple(edits.rows),))
 
 
-def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> tuple[list[HandMark], list[WrittenRow]]:
-    """Return the hand marks in a file, and the *written* rows with those scores. Raises _ChangeError."""
+def _refusal(csv: Path, complaints: Sequence[str]) -> OutputError:
+    return OutputError("\n".join(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
+
+
+def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> _Edits:
+    """Find the hand marks in a file that had the *written* rows. Raises _ChangeError."""
     header, points = written[0].cells, written[1].cells
     found = _cells_by_column(table, header)
     positions = _positions([cells[_TITLE] for cells in found], [row.cells[_TITLE] for row in written], table)
-    rows, hand_marks, stale = [*written], [], []
+    edits = _Edits(hand_marks=[], rows=list(written))
+    complaints = []
     for at, cells in zip(positions, found, strict=True):
         if at is None:
-            damage = "" if _is_unicode(table) else ', or its name was damaged because the file is not "CSV UTF-8"'
-            stale.append(f"the row {cells[_TITLE]!r} was added or renamed{damage}")
+            complaints.append(_describe_unknown_row(cells[_TITLE], table))
             continue
-        row, title, cell = written[at], written[at].cells[_TITLE], cells[_SCORE]
-        fixed = range(_SCORE + 1 if row.subject else _SCORE, len(header) - 1)
-        if changed := [one for one in fixed if cells.get(one) and not _is_same_number(cells[one], row.cells[one])]:
-            old, new = row.cells[changed[0]], cells[changed[0]]
-            stale.append(f"in the row of {title}, {header[changed[0]]} was changed from {old!r} to {new!r}")
-        elif row.subject and not _is_same_number(cell, row.cells[_SCORE]):
-            if cell and not _NUMBER.fullmatch(cell):
-                raise _ChangeError(f"the score of {title} is {cell!r}, which is not a number of points")
-            score = round(float(_as_number(cell)), 4) if cell else None
-            hand_marks.append(HandMark(row.subject, score, float(points[_SCORE]), time))
-            rows[at] = row._replace(cells=(title, cell, *row.cells[_SCORE + 1 :]))
-    if stale:
-        raise _ChangeError(*(f"{complaint}; delete this row" for complaint in stale), _DELETE)
-    return hand_marks, rows
+        row, typed = written[at], cells[_SCORE]
+        if change := _forbidden_change(cells, row, header):
+            complaints.append(change)
+        elif row.subject and not _is_same_number(typed, row.cells[_SCORE]):
+            title = row.cells[_TITLE]
+            edits.hand_marks.append(HandMark(row.subject, _parse_score(typed, title), float(points[_SCORE]), time))
+            edits.rows[at] = row._replace(cells=(title, typed, *row.cells[_SCORE + 1 :]))
+    if complaints:
+        raise _ChangeError(*(f"{complaint}; delete this row" for complaint in complaints), _DELETE)
+    return edits
+
+
+def _describe_unknown_row(title: str, table: Table) -> str:
+    complaint = f"the row {title!r} was added or renamed"
+    if not _is_unicode(table):
+        complaint += ', or its name was damaged because the file is not "CSV UTF-8"'
+    return complaint
+
+
+def _forbidden_change(cells: Mapping[int, str], row: WrittenRow, header: Sequence[str]) -> str:
+    """Describe the first of the *cells* that differs from the written *row* but must not, or return ""."""
+    first_fixed = _SCORE + 1 if row.subject else _SCORE  # The tests' points are no hand mark.
+    problem_column = len(header) - 1
+    for column in range(first_fixed, problem_column):
+        new = cells.get(column)
+        if new and not _is_same_number(new, old := row.cells[column]):
+            return f"in the row of {row.cells[_TITLE]}, {header[column]} was changed from {old!r} to {new!r}"
+    return ""
+
+
+def _parse_score(cell: str, title: str) -> float | None:
+    """Return the score in a cell, or None if it is empty. Raises _ChangeError."""
+    if not cell:
+        return None
+    if not _NUMBER.fullmatch(cell):
+        raise _ChangeError(f"the score of {title} is {cell!r}, which is not a number of points")
+    return round(float(_as_number(cell)), 4)
 
 
 def _is_same_number(cell: str, old: str) -> bool:
@@ -122,13 +159,17 @@ def _positions(found: Sequence[str], written: Sequence[str], table: Table, in_or
     """
     positions: dict[int, int] = {}
     spellings: list[Callable[[str], str]] = [str.strip, _as_text, _as_number]
-    for spell in spellings if _is_unicode(table) else [*spellings, _in_ascii]:
+    if not _is_unicode(table):
+        spellings.append(_in_ascii)
+    for spell in spellings:
         candidates = _unmatched(written, set(positions.values()), spell)
         for spelling, indexes in _unmatched(found, positions, spell).items():
             matches = candidates[spelling]
-            if len(indexes) <= len(matches) and (in_order or len({written[at] for at in matches}) == 1):
+            has_enough_matches = len(indexes) <= len(matches)
+            is_unambiguous = len({written[at] for at in matches}) == 1
+            if has_enough_matches and (is_unambiguous or in_order):
                 positions.update(zip(indexes, matches, strict=False))
-    return [*map(positions.get, range(len(found)))]
+    return [positions.get(at) for at in range(len(found))]
 
 
 def _unmatched(titles: Sequence[str], matched: Container[int], spell: Callable[[str], str]) -> dict[str, list[int]]:

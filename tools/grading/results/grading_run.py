@@ -25,13 +25,13 @@ from tools.grading.results.recorded_submission import RecordedResult, RecordedSu
 def check_csv_place(csv: Path, folders: Collection[Path]) -> None:
     """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get."""
     for folder in folders:
-        if Path(os.path.realpath(folder)) in csv.parents:
-            cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
-            old = [
-                f", and rename {os.path.relpath(file)} to {record_path(csv).name} beside it"
-                for file in copies_of([csv])
-            ]
-            raise OutputError(f"{os.path.relpath(csv)}: {cause}; put it elsewhere{''.join(old[:1])}")
+        if Path(os.path.realpath(folder)) not in csv.parents:
+            continue
+        cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
+        remedy = "put it elsewhere"
+        if records := copies_of([csv]):
+            remedy += f", and rename {os.path.relpath(records[0])} to {record_path(csv).name} beside it"
+        raise OutputError(f"{os.path.relpath(csv)}: {cause}; {remedy}")
 
 
 class GradingRun:
@@ -51,7 +51,7 @@ class GradingRun:
         self._migration = Migration(outputs)
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
-        self._forgotten = [*filter(None, map(self._stored.work_named, forget))]
+        self._forgotten = [work for name in forget if (work := self._stored.work_named(name))]
         self._forgotten_marks = [name for name in forget if not self._stored.work_named(name)]
         self._at_start = self._stored  # with the teacher's changes, once `plan` has read them
         self._result_paths = {*outputs.real_paths.values(), *(file.output for file in self._stored.outputs)}
@@ -68,19 +68,23 @@ class GradingRun:
             record = read_record(file, suite.folder, self._given, self._migration.convert)
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
-            if not has_content(csv) and not record.outputs:
-                continue
-            if record.suite.digest == suite.digest:
-                if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
-                    raise damaged(file)
-            elif (record.suite.folder, record.suite.only) != (suite.folder, suite.only):
-                only = ["--only", *record.suite.only] if record.suite.only else []
-                tests = " ".join([os.path.relpath(record.suite.folder), *only])
-                raise OutputError(
-                    f"{os.path.relpath(file)}: it has marks from another suite, {tests}; write to other paths"
-                )
-            return record
+            if has_content(csv) or record.outputs:
+                self._check_suite(record, file)
+                return record
         return ClassRecord(suite, id=new_id)
+
+    def _check_suite(self, record: ClassRecord, file: Path) -> None:
+        """Raise OutputError unless the record in a *file* is about this run's tests, or an earlier version of them."""
+        recorded, suite = record.suite, self._outputs.suite
+        if recorded.digest == suite.digest:
+            if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
+                raise damaged(file)
+        elif (recorded.folder, recorded.only) != (suite.folder, suite.only):
+            tests = os.path.relpath(recorded.folder)
+            if recorded.only:
+                tests += f" --only {' '.join(recorded.only)}"
+            cause = f"it has marks from another suite, {tests}"
+            raise OutputError(f"{os.path.relpath(file)}: {cause}; write to other paths")
 
     def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found, unless this run forgets it."""
@@ -100,15 +104,17 @@ class GradingRun:
         Raises OutputError.
         """
         self._works = [identify(source, submission, self._result_paths, self._time) for source, submission in found]
-        if given := [work for work in self._forgotten if any(work.address == new.address for new in self._works)]:
-            raise OutputError(f"--forget: {os.path.relpath(given[0].source.path)} is also given with --submissions")
+        for work in self._forgotten:
+            if any(work.address == new.address for new in self._works):
+                raise OutputError(f"--forget: {os.path.relpath(work.source.path)} is also given with --submissions")
         self._at_start = self._edited()
         sheet = self._sheet(self._at_start)
         positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
         due = []
         for index in sheet.due():
             source, named = sheet.works[index].source, sheet.submissions[index]
-            self._due.append(at := positions[source.path, source.account])
+            at = positions[source.path, source.account]
+            self._due.append(at)
             due.append(replace(found[at][1], name=named.name, aliases=named.aliases))
         return sheet, due
 
@@ -116,11 +122,12 @@ class GradingRun:
         """Raise OutputError if writing the planned sheet would destroy anything."""
         if self._outputs.csv:
             check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
-        if refusals := [*self._outputs.refusals(sheet, self._migration.recorded_outputs).values()]:
-            raise OutputError(refusals[0])
+        if refusals := self._refusals(sheet):
+            raise OutputError(next(iter(refusals.values())))
         earlier = self._stored
-        is_edited = earlier.suite.digest != self._outputs.suite.digest
-        if lost := sheet.depends_on({work.id for work in earlier.works if work.judged and is_edited}):
+        if earlier.suite.digest == self._outputs.suite.digest:
+            return
+        if lost := sheet.depends_on({work.id for work in earlier.works if work.judged}):
             cause = f"{os.path.relpath(earlier.suite.folder)}: the tests have changed since the last run"
             remedy = "add their submissions, --forget them, or write to other paths"
             raise OutputError(f"{cause}, and this one doesn't grade {abbreviate(lost)} again; {remedy}")
@@ -136,27 +143,35 @@ class GradingRun:
         Grading takes long, so the teacher's changes are read again.
         """
         for position, result in results.items():
-            self._works[self._due[position]] = replace(self._works[self._due[position]], result=result)
+            at = self._due[position]
+            self._works[at] = replace(self._works[at], result=result)
         csv, refusals = self._outputs.csv, {}
         try:
             sheet = self._sheet(self._edited())
         except OutputError as error:
             assert csv
             sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
-        refusals |= self._outputs.refusals(sheet, self._migration.recorded_outputs)
-        if gradebook and self._outputs.real_paths.get("gradebook") not in refusals:
+        refusals |= self._refusals(sheet)
+        is_upload_refused = self._outputs.real_paths.get("gradebook") in refusals
+        if gradebook and not is_upload_refused:
             gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
         errors = attempt(self._migration.remove_leftovers)
         errors += self._outputs.write_files(sheet, refusals, progress)
         if csv and not errors:
             errors = attempt(self._migration.complete, self._stored, csv)
-        return sheet, [*(line for refusal in refusals.values() for line in refusal.splitlines()), *errors]
+        refused = [line for refusal in refusals.values() for line in refusal.splitlines()]
+        return sheet, refused + errors
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
         is_readable = not work.source.account and os.path.exists(work.source.path)
-        return digest_of(work.source.path, self._result_paths) if is_readable else work.digest
+        if not is_readable:
+            return work.digest
+        return digest_of(work.source.path, self._result_paths)
+
+    def _refusals(self, sheet: Marksheet) -> dict[Path, str]:
+        return self._outputs.refusals(sheet, self._migration.recorded_outputs)
 
     def _edited(self) -> ClassRecord:
         """Return the stored record with the teacher's changes to the CSV file. Raises OutputError."""
@@ -169,11 +184,12 @@ class GradingRun:
         return with_edits(self._stored, csv, self._time)
 
     def _sheet(self, record: ClassRecord) -> Marksheet:
+        """Add this run's work to a record, remove what it forgets, and return the sheet. Raises OutputError."""
         works = tuple(work for work in record.works if work not in self._forgotten)
         record = replace(record, time=self._time, works=works).with_suite(self._outputs.suite)
         sheet = Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)
-        unwanted = [*map(sheet.orphan_named, self._forgotten_marks)]
-        if self._roster:  # Without one, nobody has left it.
+        unwanted = [sheet.orphan_named(name) for name in self._forgotten_marks]
+        if self._roster:  # Only a class list shows that a student has left.
             ids = {work.id for work in self._forgotten}
             unwanted += [mark for mark in sheet.orphans.values() if mark.subject.work in ids]
         if not unwanted:

@@ -26,25 +26,34 @@ def latest_works(
 
     Only a class list can tell that from a namesake's. Also map the id of the work that is left out to its successor's.
     """
-    ages = [(work.since, work.time) for work in works]  # Of two that arrived together, the teacher can choose one.
     if not roster:
-        return [*works], {}
-    short = [  # without the folders and suffixes that only set the versions apart
-        replace(one, name=names_of([work.source])[0]) if one.name.endswith(work.source.path.name) else one
-        for one, work in zip(named(works), works, strict=True)
-    ]
+        return list(works), {}
+    ages = [(work.since, work.time) for work in works]  # Of two that arrived together, the teacher can choose one.
     successors: dict[int, int] = {}
-    needed: set[int | None] = set()
-    for match in match_students(roster, short).values():
-        *earlier, last = sorted(match.candidates, key=ages.__getitem__) or [-1]
-        if match.has_several and ages[earlier[-1]] < ages[last]:
+    needed: set[int | None] = set()  # by any student, so a team's work may stay although one member has later work
+    for match in match_students(roster, _named_alike(works)).values():
+        oldest_first = sorted(match.candidates, key=lambda index: ages[index])
+        has_latest = match.has_several and ages[oldest_first[-2]] < ages[oldest_first[-1]]
+        if has_latest:
+            *earlier, last = oldest_first
             successors |= dict.fromkeys(earlier, last)
             needed.add(last)
         else:
             needed.update(match.candidates, [match.submission])
+
     latest, superseded = dict(enumerate(works)), {}
-    for old in sorted(successors.keys() - needed, key=ages.__getitem__, reverse=True):
+    for old in sorted(successors.keys() - needed, key=lambda index: ages[index], reverse=True):
         new = successors[old]
         latest[new] = latest[new].keeping(latest.pop(old))
         superseded[works[old].id] = works[new].id
-    return [*latest.values()], superseded
+    return list(latest.values()), superseded
+
+
+def _named_alike(works: Sequence[RecordedSubmission]) -> list[Submission]:
+    """Name the works without the folders and suffixes that only set the versions of one submission apart."""
+    submissions = named(works)
+    for at, work in enumerate(works):
+        if submissions[at].name.endswith(work.source.path.name):
+            (own_name,) = names_of([work.source])
+            submissions[at] = replace(submissions[at], name=own_name)
+    return submissions

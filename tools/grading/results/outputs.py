@@ -42,7 +42,8 @@ class GradeOutputs:
     def real_paths(self) -> dict[str, Path]:
         """The outputs that a later run would replace, by form."""
         paths = {form: path for form, path in self.files.items() if form != "summary" and is_file_path(path)}
-        paths |= {"feedback": str(self.pages)} if self.pages else {}
+        if self.pages:
+            paths["feedback"] = str(self.pages)
         return {form: Path(os.path.realpath(path)) for form, path in paths.items()}
 
     @property
@@ -52,14 +53,18 @@ class GradeOutputs:
 
     def made_from(self, record: ClassRecord) -> tuple[WrittenFile, ...]:
         """Find the outputs of a record that are left: those that it lists, and this run's that have its stamp."""
-        rows = {file.path.name: file.row for file in record.outputs}  # Their folder may have been renamed.
-        pages = self.real_paths["feedback"].glob("*.html") if self.pages else ()
-        named = [*self._planned_files(), *(WrittenFile(page, "feedback", rows.get(page.name)) for page in pages)]
+        named = self._planned_files()
+        if self.pages:
+            rows = {file.path.name: file.row for file in record.outputs}  # Their folder may have been renamed.
+            pages = self.real_paths["feedback"].glob("*.html")
+            named += [WrittenFile(page, "feedback", rows.get(page.name)) for page in pages]
         recorded = {file.path for file in record.outputs}
 
         def is_ours(path: Path) -> bool:
             stamp = read_stamp(path)
-            return stamp.record == record.id if stamp and stamp != Stamp() else path in recorded
+            if stamp is None or stamp.is_from_unnamed_record:
+                return path in recorded
+            return stamp.record == record.id
 
         files = {file.path: file for file in (*named, *record.outputs)}
         return tuple(file for path, file in files.items() if has_content(path) and is_ours(path))
@@ -80,13 +85,17 @@ class GradeOutputs:
         pages = {}
         for at, (name, row) in enumerate(zip(names, sheet.keys, strict=True)):
             path = folder / f"{name}.html"
-            if (row.work in works if row.work else adds_absent) or row.student in students or has_content(path):
+            is_wanted = row.work in works if row.work else adds_absent
+            had_page = row.student in students or has_content(path)
+            if is_wanted or had_page:
                 pages[at] = WrittenFile(path, "feedback", row)
         return pages
 
     def shown(self, file: WrittenFile) -> Path:
         """Return a file's path as the teacher has spelled it."""
-        return self.pages / file.path.name if self.pages and file.form == "feedback" else Path(self.files[file.form])
+        if self.pages and file.form == "feedback":
+            return self.pages / file.path.name
+        return Path(self.files[file.form])
 
     def _planned_files(self) -> list[WrittenFile]:
         return [WrittenFile(path, form) for form, path in self.real_paths.items() if form != "feedback"]
@@ -122,18 +131,23 @@ class GradeOutputs:
         return f"{to_keep}. To start afresh, delete {listed(outputs)}"
 
     def _why_irreplaceable(self, file: WrittenFile, sheet: Marksheet, recorded: Collection[Path]) -> str:
-        """Check a file that the run's record, if there is one, doesn't list."""
+        """Say why a file that the run's record doesn't list must not be replaced, or return "" if it may be."""
         stamp = read_stamp(file.path)
         if stamp and stamp.students is not None:
-            is_larger = stamp.students > _students_in(file, sheet)
-            return "it has the marks of students whose work this run doesn't have" * is_larger
-        if stamp == Stamp() and self.csv:
+            if stamp.students > _students_in(file, sheet):
+                return "it has the marks of students whose work this run doesn't have"
+            return ""
+        if stamp and stamp.is_from_unnamed_record and self.csv:
             return "it has the marks of a class, and this record doesn't list it under this path"
-        if stamp or file.output in recorded or has_content(record_path(file.output)):
-            return f"it has the marks of a class, from {'another' if self.csv else 'a'} record"
+        is_from_record = stamp or file.output in recorded or has_content(record_path(file.output))
+        if is_from_record:
+            origin = "another record" if self.csv else "a record"
+            return f"it has the marks of a class, from {origin}"
         if self.is_class:
             return "it has no record of marks to restore it from"
-        return "it has the marks of a class" * (file.form == "csv" and _has_several_students(file.path))
+        if file.form == "csv" and _has_several_students(file.path):
+            return "it has the marks of a class"
+        return ""
 
     def write_files(self, sheet: Marksheet, refused: Collection[Path], progress: Callable[[str], None]) -> list[str]:
         """Write the record, and every file and page that isn't *refused*. Return the errors.
@@ -141,20 +155,32 @@ class GradeOutputs:
         Whenever this is killed, the stored record fits the files. It is saved first with what they hold now and will
         hold, and then with the latter alone.
         """
-        errors = attempt(self.pages.mkdir, parents=True, exist_ok=True) if self.pages else []
-        has_folder = self.pages and not errors
+        errors: list[str] = []
+        if self.pages:
+            errors += attempt(self.pages.mkdir, parents=True, exist_ok=True)
+        has_folder = self.pages is not None and not errors
         pages = self.planned_pages(sheet) if has_folder else {}
-        files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
         allowed_pages = {at: page for at, page in pages.items() if page.path not in refused}
+        files = [file for file in self._planned_files() if file.path not in refused and file.path != self.csv]
+
         record = sheet.record.with_outputs([*files, *allowed_pages.values()])
-        if failure := self._save(replace(record, tables=(*record.tables, sheet.table())), sheet):
+        record_errors = self._save(replace(record, tables=(*record.tables, sheet.table())), sheet)
+        if record_errors:
             sheet.gradebook = None
-            return errors + failure
-        if self.csv and self.csv not in refused and not (failure := self._write("csv", sheet)):
+            return errors + record_errors
+
+        is_csv_written = False
+        if self.csv and self.csv not in refused:
+            csv_errors = self._write("csv", sheet)
+            is_csv_written = not csv_errors
+            errors += csv_errors
+        if is_csv_written:
             record = replace(record, tables=(sheet.table(),))
         else:
             sheet.gradebook = None  # The CSV file may have hand marks that the upload would lack.
-        errors += failure + [error for file in files for error in self._write(file.form, sheet)]
+
+        for file in files:
+            errors += self._write(file.form, sheet)
         if has_folder:
             errors += self._remove_obsolete_pages(sheet.record, pages.values())
             errors += self._write_pages(sheet, allowed_pages, progress)
@@ -165,18 +191,24 @@ class GradeOutputs:
         return [error for form in self.files if form not in self.real_paths for error in self._write(form, sheet)]
 
     def _save(self, record: ClassRecord, sheet: Marksheet) -> list[str]:
-        entered = sheet.gradebook.entered if sheet.gradebook else record.entered
-        return attempt(save_record, replace(record, entered=entered), self.csv) if self.csv else []
+        if not self.csv:
+            return []
+        if sheet.gradebook:
+            record = replace(record, entered=sheet.gradebook.entered)
+        return attempt(save_record, record, self.csv)
 
     def _write(self, form: str, sheet: Marksheet) -> list[str]:
-        path = self.files[form]
-        if form != "gradebook":
-            problems = [*self.problems, *sheet.problems()]
-            text = render(form, path, sheet.results(), sheet.cases, problems, self.suite.digest)
-            return self._write_text(form, text, sheet)
+        if form == "gradebook":
+            return self._write_upload(sheet)
+        problems = [*self.problems, *sheet.problems()]
+        text = render(form, self.files[form], sheet.results(), sheet.cases, problems, self.suite.digest)
+        return self._write_text(form, text, sheet)
+
+    def _write_upload(self, sheet: Marksheet) -> list[str]:
         if not sheet.gradebook:
-            return [f"{path}: it was not written, because {self.files['csv']} wasn't"]
-        if errors := self._write_text(form, sheet.gradebook.to_text(), sheet):
+            return [f"{self.files['gradebook']}: it was not written, because {self.files['csv']} wasn't"]
+        errors = self._write_text("gradebook", sheet.gradebook.to_text(), sheet)
+        if errors:
             sheet.gradebook = None
         return errors
 
@@ -186,20 +218,22 @@ class GradeOutputs:
             return attempt(print, text, end="", flush=True)
         if self.is_class and form in self.real_paths and form != "csv":
             return self._write_own(WrittenFile(self.real_paths[form], form), text, sheet)
-        is_restored = form == "csv" and sheet.record.outputs and not os.path.exists(path)  # It was deleted.
-        like = record_path(self.real_paths[form]) if is_restored else None
+        was_deleted = form == "csv" and sheet.record.outputs and not os.path.exists(path)
+        like = record_path(self.real_paths[form]) if was_deleted else None  # It gets its permissions back.
         return attempt(write_file, path, text.encode(), append=form == "summary", like=like)
 
     def _write_own(self, file: WrittenFile, text: str, sheet: Marksheet) -> list[str]:
-        stamp = Stamp(sheet.record.id, _students_in(file, sheet))
-        return attempt(write_own, file.path, (stamped(file.form, text, stamp) if self.is_class else text).encode())
+        if self.is_class:
+            text = stamped(file.form, text, Stamp(sheet.record.id, _students_in(file, sheet)))
+        return attempt(write_own, file.path, text.encode())
 
     def _remove_obsolete_pages(self, record: ClassRecord, pages: Collection[WrittenFile]) -> list[str]:
         """Delete the unedited pages of rows that are gone, or have another title now."""
         folder = self.real_paths["feedback"]
         obsolete = {file.path for file in record.outputs if file.output == folder}
         obsolete -= {page.path for page in pages}
-        return [error for path in obsolete - {*users_files(obsolete)} for error in attempt(path.unlink, True)]
+        obsolete -= set(users_files(obsolete))
+        return [error for path in obsolete for error in attempt(path.unlink, missing_ok=True)]
 
     def _write_pages(
         self, sheet: Marksheet, pages: Mapping[int, WrittenFile], progress: Callable[[str], None]
@@ -210,10 +244,10 @@ class GradeOutputs:
             progress(f"writing page {number} of {len(pages)}")
             text = next(texts)
             try:
-                is_special = is_stream(page.path)
-                errors += (
-                    [f"{page.path}: it is not a regular file"] if is_special else self._write_own(page, text, sheet)
-                )
+                if is_stream(page.path):
+                    errors.append(f"{page.path}: it is not a regular file")
+                else:
+                    errors += self._write_own(page, text, sheet)
             except ValueError as error:  # for a character that no file name can have
                 errors.append(f"{page.path}: {error}")
         progress("")
@@ -231,7 +265,9 @@ def is_left(output: Path) -> bool:
 
 
 def _students_in(file: WrittenFile, sheet: Marksheet) -> int:
-    return sum(bool(row.work) for row in ([file.row] if file.row else sheet.keys))
+    """Count the students whose work a page or a result file has."""
+    rows = [file.row] if file.row else sheet.keys
+    return sum(bool(row.work) for row in rows)
 
 
 def attempt(action: Callable[..., object], *arguments: object, **keywords: object) -> list[str]:

@@ -147,16 +147,24 @@ class ClassRecord:
         """Change to the given tests. If they were edited, the results of the earlier version no longer count."""
         if suite.digest == self.suite.digest:
             return replace(self, suite=suite)
-        works = (replace(work, result=OUTDATED, kept=None) if work.judged else work for work in self.works)
+        works = list(self.works)
+        for at, work in enumerate(works):
+            if work.judged:
+                works[at] = replace(work, result=OUTDATED, kept=None)
         return replace(self, suite=suite, works=tuple(works))
 
     def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path]) -> ClassRecord:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
-        known = [replace(work, is_withdrawn=True) if work.lies_in(given) else work for work in self.works]
-        found = [
-            work.succeeding(predecessor) if predecessor else replace(work, id=os.urandom(8).hex())
-            for work, predecessor in zip(works, _predecessors(known, works), strict=True)
-        ]
+        known = list(self.works)
+        for at, work in enumerate(known):
+            if work.lies_in(given):  # If the run has found it there, its successor replaces it.
+                known[at] = replace(work, is_withdrawn=True)
+        found = []
+        for work, predecessor in zip(works, _predecessors(known, works), strict=True):
+            if predecessor:
+                found.append(work.succeeding(predecessor))
+            else:
+                found.append(replace(work, id=os.urandom(8).hex()))
         needed = {work.id for work in found} | {mark.subject.work for mark in self.hand_marks}
         earlier = [work for work in known if work.id in needed or not _was_misread(work, given)]
         return replace(self, works=tuple(_merged(earlier, found)))
@@ -170,16 +178,22 @@ def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
 
 def _merged(earlier: Sequence[RecordedSubmission], found: list[RecordedSubmission]) -> list[RecordedSubmission]:
     """Order the class. A run on everyone decides the order, and a late submission goes where `in/*` would put it."""
-    works = [*{work.id: work for work in (*earlier, *found)}.values()]
+    by_id = {work.id: work for work in (*earlier, *found)}
+    works = list(by_id.values())
     if len(works) == len(found):
         return found
-    was_sorted = works[: len(earlier)] == sorted(works[: len(earlier)], key=_position)
-    return sorted(works, key=_position) if was_sorted else works
+    known = works[: len(earlier)]
+    was_sorted = known == sorted(known, key=_position)
+    if was_sorted:
+        works.sort(key=_position)
+    return works
 
 
 def _position(work: RecordedSubmission) -> str:
-    source = work.source
-    return f"{source.path}/{source.account.name}_{source.account.id}" if source.account else str(source.path)
+    path, account = work.source.path, work.source.account
+    if account:
+        return f"{path}/{account.name}_{account.id}"
+    return str(path)
 
 
 def _predecessors(
@@ -191,21 +205,27 @@ def _predecessors(
     lost = [work for work in unused.values() if work.source.account or work.is_gone]
     names = _names(earlier)
     for new, predecessor in zip(works, same_address, strict=True):
-        matches = chain(
+        if predecessor:
+            yield predecessor
+            continue
+        best_first = chain(
             (old for old in lost if _has_same_account(old, new)),
             (old for old in lost if _was_renamed(old, new)),
             (old for old in lost if _was_moved(old, new, names[old.id])),
             (old for old in lost if _was_replaced(old, new)),
         )
-        if not predecessor and (predecessor := next(matches, None)):
-            lost.remove(predecessor)
-        yield predecessor
+        match = next(best_first, None)
+        if match:
+            lost.remove(match)
+        yield match
 
 
 def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
     """Recognise a student whose name was corrected. On Moodle, a group may have a participant's number."""
     one, other = old.source.account, new.source.account
-    if not (one and other and one.id and (one.platform, one.id) == (other.platform, other.id)):
+    if not one or not other:
+        return False
+    if not one.id or (one.platform, one.id) != (other.platform, other.id):
         return False
     id_suffices = one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
     return id_suffices or old.digest == new.digest
@@ -225,8 +245,13 @@ def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> b
 
 def _was_replaced(old: RecordedSubmission, new: RecordedSubmission) -> bool:
     """Recognise new work in the same place and in another form, such as `ann.zip` for the folder `ann`."""
-    stems = {stem(one.path.name) if one.is_file else one.path.name for one in (old.source, new.source)}
-    return len(stems) == 1 and old.source.path.parent == new.source.path.parent and _are_plain(old, new)
+    is_in_same_folder = old.source.path.parent == new.source.path.parent
+    return is_in_same_folder and _bare_name(old) == _bare_name(new) and _are_plain(old, new)
+
+
+def _bare_name(work: RecordedSubmission) -> str:
+    name = work.source.path.name
+    return stem(name) if work.source.is_file else name
 
 
 def _are_plain(*works: RecordedSubmission) -> bool:

@@ -41,16 +41,12 @@ def locked(csv: Path, on_wait: Callable[[], object]) -> Iterator[None]:
     while True:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)  # It may be the new folder of --feedback.
-            fd = os.open(path, os.O_CREAT | (os.O_RDWR if can_write(path) else os.O_RDONLY), 0o666)  # RDWR for NFS
+            access = os.O_RDWR if can_write(path) else os.O_RDONLY  # NFS locks only a file that is open for writing.
+            fd = os.open(path, os.O_CREAT | access, 0o666)
         except OSError as error:
             raise OutputError(f"{os.path.relpath(csv)}: no record can be kept beside it: {error.strerror}") from error
         with open(fd, "rb"):
-            with suppress(OSError):  # Not every file system has locks.
-                try:
-                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                except BlockingIOError:
-                    on_wait()
-                    fcntl.flock(fd, fcntl.LOCK_EX)
+            _lock(fd, on_wait)
             if os.fstat(fd).st_nlink:  # Otherwise the previous holder has deleted the file, so open a new one.
                 try:
                     yield
@@ -60,12 +56,21 @@ def locked(csv: Path, on_wait: Callable[[], object]) -> Iterator[None]:
                         path.unlink()
 
 
+def _lock(fd: int, on_wait: Callable[[], object]) -> None:
+    with suppress(OSError):  # Not every file system has locks.
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            on_wait()
+            fcntl.flock(fd, fcntl.LOCK_EX)
+
+
 def read_record(file: Path, tests: Path, given: Collection[Path], convert: Callable[[Any, Path], Any]) -> ClassRecord:
     """Read a record, after *convert* has brought its JSON to version 2 or later. Raises OutputError.
 
     Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
-    at the record's former folder instead. The one of the two counts from which more of them lead to this run's *tests*
-    and to the folders of the submissions that it was *given*.
+    at the record's former folder instead. So both folders are tried. The better one is that from which more paths lead
+    to this run's *tests*, and to the folders of the submissions that it was *given*.
     """
     try:
         data = load_json(file.read_bytes())

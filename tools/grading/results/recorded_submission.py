@@ -56,11 +56,14 @@ class RecordedResult:
 
     def case_results(self, cases: Sequence[Case]) -> tuple[CaseResult, ...]:
         """Join the runs with the tests that they were made with."""
-        pairs = zip(cases, self.tests, strict=True) if self.tests else ()
-        return tuple(
-            CaseResult(case if all(mark.correct for mark in marks) else _numbered(case, skipped), number, marks, time)
-            for number, (case, (marks, time, skipped)) in enumerate(pairs, 1)
-        )
+        if not self.tests:
+            return ()
+        results = []
+        for number, (case, runs) in enumerate(zip(cases, self.tests, strict=True), 1):
+            cites_lines = not all(mark.correct for mark in runs.marks)
+            as_run = _numbered(case, runs.skipped_lines) if cites_lines else case
+            results.append(CaseResult(as_run, number, runs.marks, runs.seconds))
+        return tuple(results)
 
 
 def in_doubt(problem: str) -> RecordedResult:
@@ -73,14 +76,24 @@ UNFINISHED = in_doubt("the run was stopped before it was graded")
 
 def result_to_record(submission: Submission, graded: SubmissionResult) -> RecordedResult:
     """Reduce what a run has found to what is recorded. Points that are in doubt are left out."""
-    found = tuple(concerns(submission, graded.cases))
-    result = RecordedResult((), graded.problem, submission.fault, graded.notes, graded.advice, graded.built, found)
+    result = RecordedResult(
+        problem=graded.problem,
+        fault=submission.fault,
+        notes=graded.notes,
+        advice=graded.advice,
+        built=graded.built,
+        concerns=tuple(concerns(submission, graded.cases)),
+    )
     if graded.problem:
-        return result if graded.problem == submission.problem else replace(result, fault=Fault.SETUP)
+        arose_while_grading = graded.problem != submission.problem
+        return replace(result, fault=Fault.SETUP) if arose_while_grading else result
     if reason := doubt(submission, graded.cases):
-        advice = result.advice if reason.startswith(NO_ANSWER) else (*result.advice, reason)
-        found += (f"the tests alone would give {graded.score:g} points",) * bool(graded.score)
-        return replace(result, problem=reason, fault=Fault.REVIEW, advice=advice, concerns=found)
+        is_for_teacher_only = not reason.startswith(NO_ANSWER)
+        if is_for_teacher_only:
+            result = replace(result, advice=(*result.advice, reason))
+        if graded.score:
+            result = replace(result, concerns=(*result.concerns, f"the tests alone would give {graded.score:g} points"))
+        return replace(result, problem=reason, fault=Fault.REVIEW)
     tests = (RecordedRuns(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases)
     return replace(result, tests=tuple(tests))
 
@@ -152,7 +165,9 @@ class RecordedSubmission:
 
     def keeping(self, earlier: RecordedSubmission) -> RecordedSubmission:
         """Keep the mark of earlier work for as long as this one has none."""
-        return replace(self, kept=None if self.result.has_mark else self.kept or earlier.judged)
+        if self.result.has_mark:
+            return replace(self, kept=None)
+        return replace(self, kept=self.kept or earlier.judged)
 
     def succeeding(self, earlier: RecordedSubmission) -> RecordedSubmission:
         """Return this submission as the next version of one in the record."""
@@ -160,7 +175,8 @@ class RecordedSubmission:
         if old.path == source.path:  # The class list may still refer to it as it did before.
             aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
             source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
-        since = earlier.since if is_unchanged or self.address == earlier.address else self.since
+        is_new_arrival = not is_unchanged and self.address != earlier.address
+        since = self.since if is_new_arrival else earlier.since
         changed = earlier.changed if is_unchanged else self.time
         work = replace(self, source=source, id=earlier.id, since=since, changed=changed)
         if is_unchanged and self.result == UNFINISHED:
@@ -183,11 +199,7 @@ def digest_of(origin: Path | None, outputs: Collection[Path]) -> str:
     """Hash a submission's files, apart from clutter and our own *outputs*, which are real paths."""
     digest = hashlib.sha256()
     if origin:
-        root = Path(os.path.realpath(origin))
-        with suppress(OSError):
-            entries = folders.visible_entries(root)
-            if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # as when it is copied
-                root = Path(os.path.realpath(entries[0]))
+        root = _root_of(origin)
         for name, status in sorted(folders.walk(root)):
             path, relative = Path(name), name[len(str(root)) :]
             parts = relative.lower().split("/")
@@ -196,6 +208,16 @@ def digest_of(origin: Path | None, outputs: Collection[Path]) -> str:
             if not (stat.S_ISDIR(status.st_mode) or is_clutter or is_ours):
                 digest.update(os.fsencode(relative) + b"\0" + _digest_of_entry(name, status))
     return digest.hexdigest()[:32]
+
+
+def _root_of(origin: Path) -> Path:
+    """Return a submission's real path. If it holds only a link to a folder, follow that, as copying it does."""
+    root = Path(os.path.realpath(origin))
+    with suppress(OSError):
+        entries = folders.visible_entries(root)
+        if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():
+            return Path(os.path.realpath(entries[0]))
+    return root
 
 
 def _digest_of_entry(path: str, status: os.stat_result) -> bytes:

@@ -1,13 +1,13 @@
 """The stamp at the end of an output, which says what it was made from. The CSV file and the upload have none."""
 
 import re
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import counted
 
 _STAMP = re.compile(rb"made.from\W+(a record of marks( \((?P<id>\w+))?|the work of (?P<students>\d+) students?)\W+\Z")
+_MAX_STAMP_BYTES = 100
 
 
 class Stamp(NamedTuple):
@@ -18,22 +18,37 @@ class Stamp(NamedTuple):
     students: int | None = None
     """Without a record: how many students' work it has."""
 
+    @property
+    def is_from_unnamed_record(self) -> bool:
+        """Whether release 0.10.0 has made the output from a record."""
+        return not self.record and self.students is None
+
 
 def stamped(form: str, text: str, stamp: Stamp) -> str:
     """Add a stamp to the text of an output."""
-    students = counted(stamp.students or 0, "student")
-    origin = f"a record of marks ({stamp.record})" if stamp.record else f"the work of {students}"
+    if form == "gradebook":
+        return text
+    if stamp.record:
+        origin = f"a record of marks ({stamp.record})"
+    else:
+        origin = f"the work of {counted(stamp.students or 0, 'student')}"
     if form == "json":
         return text.removesuffix("\n}\n") + f',\n "made_from": "{origin}"\n}}\n'
     if form == "tap":
         return f"{text}# made from {origin}\n"
-    return text if form == "gradebook" else f"{text}<!-- made from {origin} -->\n"
+    return f"{text}<!-- made from {origin} -->\n"
 
 
 def read_stamp(path: Path) -> Stamp | None:
     """Return a file's stamp, if it has one."""
-    with suppress(OSError), path.open("rb") as file:
-        file.seek(max(0, path.stat().st_size - 100))
-        if found := _STAMP.search(file.read()):
-            return Stamp((found["id"] or b"").decode(), int(found["students"]) if found["students"] else None)
-    return None
+    try:
+        with path.open("rb") as file:
+            file.seek(max(0, path.stat().st_size - _MAX_STAMP_BYTES))
+            found = _STAMP.search(file.read())
+    except OSError:
+        return None
+    if not found:
+        return None
+    if found["students"]:
+        return Stamp(students=int(found["students"]))
+    return Stamp(record=(found["id"] or b"").decode())

@@ -22,10 +22,8 @@ def to_json(value: Any, folder: Path) -> Any:
     """Convert a value for a file in *folder*."""
     if value is None or type(value) in (str, int, float, bool):
         return value
-    if is_dataclass(value) or hasattr(value, "_fields"):
-        defaults = getattr(value, "_field_defaults", {})
-        items = ((name, getattr(value, name)) for name in _fields(value.__class__))
-        return {name: to_json(item, folder) for name, item in items if item or item != defaults.get(name, ...)}
+    if _has_fields(value):
+        return _fields_to_json(value, folder)
     if isinstance(value, Enum):
         return value.name
     if isinstance(value, Path):
@@ -35,7 +33,26 @@ def to_json(value: Any, folder: Path) -> Any:
     if isinstance(value, dict):
         pairs = [[to_json(key, folder), to_json(item, folder)] for key, item in value.items()]
         return dict(pairs) if all(type(key) is str for key in value) else pairs
-    return [to_json(item, folder) for item in (sorted(value) if isinstance(value, frozenset) else value)]
+    if isinstance(value, frozenset):
+        value = sorted(value)
+    return [to_json(item, folder) for item in value]
+
+
+def _has_fields(value: Any) -> bool:
+    """Check for a dataclass or a named tuple, or an instance of one."""
+    return is_dataclass(value) or hasattr(value, "_fields")
+
+
+def _fields_to_json(value: Any, folder: Path) -> dict[str, Any]:
+    """Convert the fields of a value. To save space, a named tuple leaves out those that are empty by default."""
+    defaults = getattr(value, "_field_defaults", {})
+    data = {}
+    for name in _fields(value.__class__):
+        item = getattr(value, name)
+        is_empty_default = not item and name in defaults and item == defaults[name]
+        if not is_empty_default:
+            data[name] = to_json(item, folder)
+    return data
 
 
 def from_json(kind: Any, data: Any, folder: Path) -> Any:
@@ -46,14 +63,15 @@ def from_json(kind: Any, data: Any, folder: Path) -> Any:
     if origin is Union:  # only `X | None`
         return None if data is None else from_json(arguments[0], data, folder)
     if origin is tuple and type(data) is list:
-        kinds = arguments[:1] * len(data) if arguments[-1] is ... else arguments
+        has_any_length = arguments[-1] is ...
+        kinds = [arguments[0]] * len(data) if has_any_length else arguments
         return tuple(from_json(one, item, folder) for one, item in zip(kinds, data, strict=True))
     if origin is frozenset:
         return frozenset(from_json(arguments[0], item, folder) for item in data)
     if origin in (dict, Mapping):
         pairs = data.items() if arguments[0] is str else data
         return {from_json(arguments[0], key, folder): from_json(arguments[1], item, folder) for key, item in pairs}
-    if is_dataclass(kind) or hasattr(kind, "_fields"):
+    if _has_fields(kind):
         fields = _fields(kind)
         return kind(**{name: from_json(fields[name], item, folder) for name, item in data.items() if name in fields})
     if kind is Path:
