@@ -1,4 +1,4 @@
-"""Sequences of real runs. test_record.py has the invariant; these show the command line, and what it leaves out."""
+"""Sequences of real runs. They show the command line, and what test_record_invariant.py leaves out."""
 
 import csv
 import json

@@ -3,8 +3,8 @@
 The exceptions are hand marks, kept marks, work whose files are gone and grades that were changed in Canvas, for which
 the test has its own model.
 
-No process is needed here (support/record_runs.py). test_sequences.py has single histories, and test_outputs.py runs
-programs.
+No process is needed here (support/record_runs.py). The tests that use support/course.py have single histories, and
+test_grading_again.py runs programs.
 """
 
 import csv

@@ -1,0 +1,108 @@
+"""A hand mark stays with its student, whatever happens to the class list and the work."""
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+from support.cases import case
+from support.course import (
+    class_list,
+    course,  # noqa: F401 (a fixture)
+    grade,
+    hand_marked,
+    marks,
+    score,
+    submit,
+)
+from support.grades import hand_in
+from support.record_runs import SCRIPT
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "holders"),
+    [
+        ("ann,Ann,;,Max,", "ann,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;ann,Max,", "bob,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;,Max,", "bob,Ann,;ann,Max,", ["Ann"]),
+        ("ann,Ann,;,Max,", "ann,Max,", []),
+        ("ann,Ann,1", "ann,Max,2", []),
+        ("ann,Ann,", "ann,Anne,", ["Anne"]),
+        ("ann,Ann,", "ann,Anne,1", ["Anne"]),
+        ("ann,Ann,1", "ann,Anne,", ["Anne"]),
+        ("ann,Ann,", "ann,Anne,;ann,Max,", []),
+        ("ann,Ann,;ann,Max,", "ann,Jo,", []),
+        ("ann,Ann,1;ann,Max,2", "ann,Ann,8;ann,Max,9", ["Ann"]),
+        ("ann,Ann,1", "ann,Ann,8;ann,Ann,9", []),
+        (",Ann,", "bob,Ann,", ["Ann"]),
+        (",Ann,", ",Max,", []),
+        ("ann,Ann,", "bob,Bob,", ["ann"]),
+        ("ann,Ann,", "ann,Ann,;bob,Ann,", ["Ann (ann)"]),
+        ("ann,Ann,", "bob,Ann,;ann,Ann,", ["Ann (ann)"]),
+    ],
+)
+def test_hand_mark_belongs_to_its_student(before: str, after: str, holders: list[str]) -> None:
+    class_list(before)
+    grade("in/ann in/bob")
+    score("Ann", 0.5)
+    class_list(after)
+    for _ in range(2):
+        assert sum("0.5" in entry for entry in grade("in/ann in/bob").attention) == 1
+        assert hand_marked() == holders
+
+
+def test_hand_marks_of_two_owners_of_one_work_are_not_guessed() -> None:
+    for rows, name in (("ann,Ann,1", "Ann"), ("ann,Max,2", "Max")):
+        class_list(rows)
+        grade("in/ann")
+        score(name, 0.5)
+    class_list("ann,Jo,")
+    assert len(grade("in/ann").attention) == 2 and marks() == {"Jo": 1}
+
+
+def test_hand_mark_of_work_passes_to_its_students_and_ends_when_emptied() -> None:
+    grade("in/ann")
+    score("ann", 0.5)
+    class_list("ann,Jo;ann,Max")
+    grade("in/ann")
+    assert hand_marked() == ["Jo", "Max"]
+    score("Jo", "")
+    score("Max", "")
+    class_list("ann,Jo")
+    assert (grade("in/ann").attention, marks()) == ([], {"Jo": 1})
+
+
+def test_hand_marks_wait_for_the_class_list_to_return() -> None:
+    class_list("ann,Ann;bob,Bob")
+    grade()
+    score("Ann", 0.5)
+    score("Bob", 0.5)
+    os.remove("class.csv")
+    grade()
+    assert hand_marked() == ["ann", "bob"]
+    class_list("cy,Ann;ann,Max")
+    grade()
+    assert hand_marked() == ["Ann", "bob"]
+
+
+def test_hand_mark_is_neither_kept_nor_zero() -> None:
+    grade()
+    score("ann", 0.5)
+    score("bob", 0.5)
+    submit("in/ann broken", "in/bob empty")
+    outcome = grade()
+    assert not outcome.sheet.results()[0].is_kept
+    assert not re.search("so the mark is 0|more than", " ".join(outcome.attention))
+
+
+def test_entry_of_a_hand_mark() -> None:
+    submit("in/ann broken")
+    grade("in/ann")
+    score("ann", 2)
+    start, end = "ann: its hand mark is 2, and the tests give no mark; ", "; to remove the hand mark, empty its score"
+    assert grade("in/ann").attention == [f"{start}the hand mark is more than the tests' 1 points{end}"]
+    hand_in(Path("in/ann"), {"notes": ""})
+    assert grade("in/ann", test=case(SCRIPT, points=3)).attention == [
+        f"{start}its files have changed since the hand mark; "
+        f"the hand mark was given when the tests were worth 1 points; broken{end}"
+    ]
