@@ -15,22 +15,23 @@ from tools.grading.judging.case import Case
 from tools.grading.results.csv_edits import with_edits
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import GradeOutputs, attempt, is_left
+from tools.grading.results.outputs import GradeOutputs, attempt
 from tools.grading.results.record import ClassRecord
 from tools.grading.results.record_file import START_AFRESH, damaged, has_content, read_record, record_path
-from tools.grading.results.record_version_1 import records_of, replace_copies_by_stamps
+from tools.grading.results.record_version_1 import Migration, copies_of
 from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 
 
 def check_csv_place(csv: Path, folders: Collection[Path]) -> None:
     """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get."""
     for folder in folders:
-        if Path(os.path.realpath(folder)) in csv.parents:
-            cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
-            old = [
-                f", and rename {os.path.relpath(file)} to {record_path(csv).name} beside it" for file in records_of(csv)
-            ]
-            raise OutputError(f"{os.path.relpath(csv)}: {cause}; put it elsewhere{''.join(old[:1])}")
+        if Path(os.path.realpath(folder)) not in csv.parents:
+            continue
+        cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
+        remedy = "put it elsewhere"
+        if records := copies_of([csv]):
+            remedy += f", and rename {os.path.relpath(records[0])} to {record_path(csv).name} beside it"
+        raise OutputError(f"{os.path.relpath(csv)}: {cause}; {remedy}")
 
 
 class GradingRun:
@@ -47,9 +48,10 @@ class GradingRun:
         """Read the record. Raises OutputError."""
         self._outputs, self._cases, self._roster = outputs, cases, roster
         self._given = {Path(os.path.abspath(path)) for path in submissions}
+        self._migration = Migration(outputs)
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
-        self._forgotten = [*filter(None, map(self._stored.work_named, forget))]
+        self._forgotten = [work for name in forget if (work := self._stored.work_named(name))]
         self._forgotten_marks = [name for name in forget if not self._stored.work_named(name)]
         self._at_start = self._stored  # with the teacher's changes, once `plan` has read them
         self._result_paths = {*outputs.real_paths.values(), *(file.output for file in self._stored.outputs)}
@@ -62,34 +64,39 @@ class GradingRun:
         A record counts while its CSV file or any other output is left, so deleting them all starts afresh.
         """
         suite, new_id = self._outputs.suite, os.urandom(8).hex()
-        others = [file for path in self._outputs.real_paths.values() if is_left(path) for file in records_of(path)]
-        for file in [*records_of(csv), *others]:
-            record = read_record(file, csv, suite.folder, self._given)
+        for file in filter(has_content, [record_path(csv), *self._migration.find_records(csv)]):
+            record = read_record(file, suite.folder, self._given, self._migration.convert)
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
-            if not has_content(csv) and not record.outputs:
-                continue
-            if record.suite.digest == suite.digest:
-                if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
-                    raise damaged(file)
-            elif (record.suite.folder, record.suite.only) != (suite.folder, suite.only):
-                only = ["--only", *record.suite.only] if record.suite.only else []
-                tests = " ".join([os.path.relpath(record.suite.folder), *only])
-                raise OutputError(
-                    f"{os.path.relpath(file)}: it has marks from another suite, {tests}; write to other paths"
-                )
-            return record
+            if has_content(csv) or record.outputs:
+                self._check_suite(record, file)
+                return record
         return ClassRecord(suite, id=new_id)
 
+    def _check_suite(self, record: ClassRecord, file: Path) -> None:
+        """Raise OutputError unless the record in a *file* is about this run's tests, or an earlier version of them."""
+        recorded, suite = record.suite, self._outputs.suite
+        if recorded.digest == suite.digest:
+            if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
+                raise damaged(file)
+        elif (recorded.folder, recorded.only) != (suite.folder, suite.only):
+            tests = os.path.relpath(recorded.folder)
+            if recorded.only:
+                tests += f" --only {' '.join(recorded.only)}"
+            cause = f"it has marks from another suite, {tests}"
+            raise OutputError(f"{os.path.relpath(file)}: {cause}; write to other paths")
+
     def sources(self) -> list[SubmissionSource]:
-        """Return where the work of earlier runs was found."""
-        return [work.source for work in self._stored.works]
+        """Return where the work of earlier runs was found, unless this run forgets it."""
+        return [work.source for work in self._stored.works if work not in self._forgotten]
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
-        files = [file for path in self._result_paths for file in (path, *records_of(path), *path.glob("*.html"))]
+        files = set(copies_of(self._result_paths))
+        for path in self._result_paths:
+            files.update([path, record_path(path)], path.glob("*.html"))
         earlier = {work.source.path for work in self._stored.works}
-        return [*filter(os.path.isfile, files), *filter(os.path.exists, earlier)]
+        return [*filter(os.path.isfile, sorted(files)), *filter(os.path.exists, earlier)]
 
     def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
         """Return the sheet with this run's work still ungraded, and the submissions that are `due` there.
@@ -97,15 +104,17 @@ class GradingRun:
         Raises OutputError.
         """
         self._works = [identify(source, submission, self._result_paths, self._time) for source, submission in found]
-        if given := [work for work in self._forgotten if any(work.address == new.address for new in self._works)]:
-            raise OutputError(f"--forget: {os.path.relpath(given[0].source.path)} is also given with --submissions")
+        for work in self._forgotten:
+            if any(work.address == new.address for new in self._works):
+                raise OutputError(f"--forget: {os.path.relpath(work.source.path)} is also given with --submissions")
         self._at_start = self._edited()
         sheet = self._sheet(self._at_start)
         positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
         due = []
         for index in sheet.due():
             source, named = sheet.works[index].source, sheet.submissions[index]
-            self._due.append(at := positions[source.path, source.account])
+            at = positions[source.path, source.account]
+            self._due.append(at)
             due.append(replace(found[at][1], name=named.name, aliases=named.aliases))
         return sheet, due
 
@@ -113,11 +122,12 @@ class GradingRun:
         """Raise OutputError if writing the planned sheet would destroy anything."""
         if self._outputs.csv:
             check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
-        if refusals := [*self._outputs.refusals(sheet).values()]:
-            raise OutputError(refusals[0])
+        if refusals := self._refusals(sheet):
+            raise OutputError(next(iter(refusals.values())))
         earlier = self._stored
-        is_edited = earlier.suite.digest != self._outputs.suite.digest
-        if lost := sheet.depends_on({work.id for work in earlier.works if work.judged and is_edited}):
+        if earlier.suite.digest == self._outputs.suite.digest:
+            return
+        if lost := sheet.depends_on({work.id for work in earlier.works if work.judged}):
             cause = f"{os.path.relpath(earlier.suite.folder)}: the tests have changed since the last run"
             remedy = "add their submissions, --forget them, or write to other paths"
             raise OutputError(f"{cause}, and this one doesn't grade {abbreviate(lost)} again; {remedy}")
@@ -126,7 +136,6 @@ class GradingRun:
         self,
         results: Mapping[int, RecordedResult],
         gradebook: Gradebook | None,
-        is_own_upload: bool,
         progress: Callable[[str], None],
     ) -> tuple[Marksheet, list[str]]:
         """Add the results of the due submissions, and write the files. Return the final sheet and the errors.
@@ -134,26 +143,35 @@ class GradingRun:
         Grading takes long, so the teacher's changes are read again.
         """
         for position, result in results.items():
-            self._works[self._due[position]] = replace(self._works[self._due[position]], result=result)
+            at = self._due[position]
+            self._works[at] = replace(self._works[at], result=result)
         csv, refusals = self._outputs.csv, {}
         try:
             sheet = self._sheet(self._edited())
         except OutputError as error:
             assert csv
             sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
-        refusals |= self._outputs.refusals(sheet)
-        if gradebook and self._outputs.real_paths.get("gradebook") not in refusals:
-            gradebook.recall(sheet.record.entered, is_own_upload)
+        refusals |= self._refusals(sheet)
+        is_upload_refused = self._outputs.real_paths.get("gradebook") in refusals
+        if gradebook and not is_upload_refused:
+            gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
-        errors = self._outputs.write_files(sheet, refusals, progress)
+        errors = attempt(self._migration.remove_leftovers)
+        errors += self._outputs.write_files(sheet, refusals, progress)
         if csv and not errors:
-            errors = attempt(replace_copies_by_stamps, self._stored, csv)
-        return sheet, [*(line for refusal in refusals.values() for line in refusal.splitlines()), *errors]
+            errors = attempt(self._migration.complete, self._stored, csv)
+        refused = [line for refusal in refusals.values() for line in refusal.splitlines()]
+        return sheet, refused + errors
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
         is_readable = not work.source.account and os.path.exists(work.source.path)
-        return digest_of(work.source.path, self._result_paths) if is_readable else work.digest
+        if not is_readable:
+            return work.digest
+        return digest_of(work.source.path, self._result_paths)
+
+    def _refusals(self, sheet: Marksheet) -> dict[Path, str]:
+        return self._outputs.refusals(sheet, self._migration.recorded_outputs)
 
     def _edited(self) -> ClassRecord:
         """Return the stored record with the teacher's changes to the CSV file. Raises OutputError."""
@@ -166,11 +184,12 @@ class GradingRun:
         return with_edits(self._stored, csv, self._time)
 
     def _sheet(self, record: ClassRecord) -> Marksheet:
+        """Add this run's work to a record, remove what it forgets, and return the sheet. Raises OutputError."""
         works = tuple(work for work in record.works if work not in self._forgotten)
         record = replace(record, time=self._time, works=works).with_suite(self._outputs.suite)
         sheet = Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)
-        unwanted = [*map(sheet.orphan_named, self._forgotten_marks)]
-        if self._roster:  # Without one, nobody has left it.
+        unwanted = [sheet.orphan_named(name) for name in self._forgotten_marks]
+        if self._roster:  # Only a class list shows that a student has left.
             ids = {work.id for work in self._forgotten}
             unwanted += [mark for mark in sheet.orphans.values() if mark.subject.work in ids]
         if not unwanted:
