@@ -2,15 +2,17 @@
 # Installs requirements.txt into .venv, which it creates or replaces if necessary. `make` runs this in the checkout.
 # The variable `python` selects the interpreter for a new .venv; the default is the newest suitable one.
 set -eu
-unset PYTHONHOME PYTHONPATH # -E does not apply to the subprocesses of venv and pip
+unset PYTHONHOME PYTHONPATH # -I does not apply to the subprocesses of venv and pip
 
 fail() {
     echo "error: $*" >&2
     exit 2
 }
 
+NOT_RUNNABLE="it cannot be run"
+
 describe() { # prints "MINOR-VERSION PATH" for a suitable Python, and otherwise what is wrong with it
-    "$1" -E -c '
+    "$1" -I -c '
 import os, sys
 
 def answer(text):
@@ -25,10 +27,10 @@ for module in ("venv", "ensurepip", "ssl"):
     except ImportError:
         answer(b"it has no module " + module.encode())
 answer(b"%d %s" % (sys.version_info[1], os.fsencode(sys.executable)))
-' 3>&1 >/dev/null 2>&1 || echo "it cannot be run"
+' 3>&1 >/dev/null 2>&1 || echo "$NOT_RUNNABLE"
 }
 
-# Inside the checkout, pyenv's commands follow .python-version, whose version the user need not have.
+# Inside the checkout, pyenv's commands follow .python-version. The user may lack that version, or have a newer one.
 describe_from_outside() (
     program=$(command -v "$1") || program=$1
     case $program in /*) ;; *) program=$PWD/$program ;; esac
@@ -45,7 +47,7 @@ reason_to_replace() { # prints nothing if pip can install into .venv without cha
         echo "it is a symlink"
         return
     fi
-    .venv/bin/python -E -c '
+    .venv/bin/python -I -c '
 import os, sys
 
 if sys.version_info < (3, 14):
@@ -55,16 +57,23 @@ elif not os.path.samefile(sys.prefix, ".venv"):
 ' 3>&1 >/dev/null 2>&1 || echo "its Python cannot be run" # not stdout, where a user's package may print at start-up
 }
 
-choose_python() { # sets `chosen`
+consider() { # sets `chosen` and `newest` if this description is of a newer Python, and `reason` if it is a complaint
+    case $1 in
+    [0-9]*) if [ "${1%% *}" -gt "$newest" ]; then newest=${1%% *} chosen=${1#* }; fi ;;
+    *) if [ "$reason" = "$NOT_RUNNABLE" ]; then reason=$1; fi ;;
+    esac
+}
+
+choose_python() { # sets `chosen`; of equal versions, it prefers the one that asdf or mise selects in the checkout
     chosen= newest=0 reasons=
     if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.15 python3.14; fi
     for name; do
         [ -n "${python-}" ] || command -v "$name" >/dev/null || continue
-        found=$(describe_from_outside "$name")
-        case $found in
-        [0-9]*) if [ "${found%% *}" -gt "$newest" ]; then newest=${found%% *} chosen=${found#* }; fi ;;
-        *) reasons="$reasons${reasons:+; }$name: $found" ;;
-        esac
+        reason=$NOT_RUNNABLE
+        consider "$(describe "$name")"
+        if [ -n "${python-}" ] && [ -n "$chosen" ]; then break; fi # the user means what this name runs here
+        consider "$(describe_from_outside "$name")"
+        reasons="$reasons${reasons:+; }$name: $reason"
     done
     [ -n "$chosen" ] ||
         fail "Daadkvs needs Python 3.14 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"

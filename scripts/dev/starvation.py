@@ -22,7 +22,7 @@ def last_core() -> int:
 @contextmanager
 def busy_loops(count: int, seconds: float) -> Iterator[None]:
     """Keep the last core busy within a block. The loops end after *seconds* even if this process is killed."""
-    argv = ["taskset", "-c", str(last_core()), sys.executable, "-S", "-c", BUSY_LOOP, str(seconds)]
+    argv = ["taskset", "-c", str(last_core()), sys.executable, "-I", "-S", "-c", BUSY_LOOP, str(seconds)]
     with ExitStack() as stack:
         for _ in range(count):
             stack.callback(stack.enter_context(subprocess.Popen(argv)).kill)

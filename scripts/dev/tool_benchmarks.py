@@ -18,7 +18,7 @@ from typing import NamedTuple
 from scripts.dev.driver import ROOT
 from scripts.dev.measure import Row, alternate, cluster, prints, puts, run_script
 
-YARDSTICK = (sys.executable, "-c", "import rpyc, msgpack")
+YARDSTICK = (sys.executable, "-P", "-c", "import rpyc, msgpack")
 
 _MEASURE = """
 import json, resource, subprocess, sys

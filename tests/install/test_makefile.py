@@ -212,6 +212,46 @@ def test_pyenv_need_not_have_the_checkouts_version(
     assert (checkout / ".venv/bin/python").resolve() == Path(bare_python()).resolve()
 
 
+def test_files_around_the_checkout_are_not_imported(machine: Machine) -> None:
+    """The probe imports ensurepip, which imports random."""
+    machine.add("python3")
+    for folder in (machine.checkout, machine.checkout.parent):
+        (folder / "random.py").write_text(f"open({str(machine.checkout / 'imported')!r}, 'w').close()")
+    done = machine.make()
+    assert (done.returncode, (machine.checkout / "imported").exists()) == (0, False)
+
+
+def by_folder(in_checkout: str, elsewhere: str) -> str:
+    """Return the pretence of a version manager's shim, which runs one Python in the checkout and another elsewhere."""
+    return f"import os\nif os.path.exists('master.py'): {in_checkout}\nelse: {elsewhere}\npass"
+
+
+@pytest.mark.parametrize(
+    ("in_checkout", "elsewhere"),
+    [(as_version(15), "sys.exit(1)"), (as_version(14), as_version(16))],
+    ids=["selected for the checkout", "newer elsewhere"],
+)
+def test_shims_are_asked_in_the_checkout_and_elsewhere(machine: Machine, in_checkout: str, elsewhere: str) -> None:
+    machine.add("python3", by_folder(in_checkout, elsewhere))
+    machine.add("python3.15", as_version(15))
+    assert (machine.make().returncode, machine.set_up_by()) == (0, ["python3"])
+
+
+def test_python_variable_means_the_checkouts_python(machine: Machine) -> None:
+    machine.add("own")
+    machine.add("other")
+    in_checkout = f"{as_version(14)}; sys.executable = os.path.dirname(sys.argv[1]) + '/own'"
+    elsewhere = f"{as_version(15)}; sys.executable = os.path.dirname(sys.argv[1]) + '/other'"
+    machine.add("python3", by_folder(in_checkout, elsewhere))
+    assert (machine.make("PYTHON=python3").returncode, machine.set_up_by()) == (0, ["own"])
+
+
+@pytest.mark.parametrize("pretence", [by_folder(TOO_OLD, "sys.exit(1)"), by_folder("sys.exit(1)", TOO_OLD)])
+def test_old_python_behind_a_shim_is_reported(machine: Machine, pretence: str) -> None:
+    machine.add("python3", pretence)
+    assert errors(machine.make("PYTHON=python3")) == [f"{NEEDS} (python3: it is 3.13)"]
+
+
 def test_python_variable_selects_interpreter(machine: Machine) -> None:
     machine.add("python3")
     chosen = machine.add("it's one")
