@@ -54,7 +54,7 @@ CRASHES = {
     ),
     "command": ("master.py", PRINT_STORE, "typo", "NameError"),
     "import": ("master.py", "def main() -> int:\n", "typo", "NameError"),
-    "shutdown": ("control/console/lifecycle.py", "    if tracing.failure:\n", "typo", "NameError"),
+    "shutdown": ("control/console/lifecycle.py", "    return status or int(", "typo", "NameError"),
     "client's syntax": ("client.py", "def main(", "def (", "SyntaxError"),
     "master's syntax": ("master.py", PRINT_STORE, "  pass", "IndentationError"),
 }

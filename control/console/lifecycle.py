@@ -60,20 +60,11 @@ def _run_cluster(runner: CommandRunner, commands: Commands) -> int:
     gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
     gc.enable()
     try:
-        status = _run_commands(runner, prompt, own_outputs)
-        while prompt is not None and prompt.reset_requested:
-            signals.block()
-            runner.cluster.close()
-            runner.failed |= runner.cluster.has_bug
-            tracing.disable()
-            runner.cluster = _start_cluster(runner, settings, commands)
-            status = _run_commands(runner, prompt, own_outputs)
+        status = _run_commands(runner, commands, prompt, own_outputs)
     finally:
         signals.ignore()
         runner.cluster.close()
-
-    if tracing.failure:
-        runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
+        runner.end_run()
     return status or int(runner.cluster.has_bug)
 
 
@@ -97,19 +88,21 @@ def _start_cluster(runner: CommandRunner, settings: Settings, commands: Commands
         raise StartupError("could not be started: out of memory") from error
 
 
-def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dict[str, int]) -> int:
+def _run_commands(runner: CommandRunner, commands: Commands, prompt: Prompt | None, own_outputs: dict[str, int]) -> int:
     """Run the prompt or the scripts, and return the exit status. Raises StartupError."""
     try:
         signals.unblock()
         runner.begin_run(interactive=prompt is not None)
         if prompt is not None:
             prompt.run(runner.version)
+            while prompt.reset_requested:
+                _reset(runner, commands)
+                prompt.run(runner.version)
         else:
             script_runner = ScriptRunner(runner, own_outputs)
             for name in runner.arguments.scripts or ["-"]:
                 script_runner.run(name)
-        if runner.history is not None:
-            runner.history.end_input()
+        runner.end_input()
     except signals.Stop as stop:
         return 128 + stop.signum
     except streams.OutputClosedError as error:
@@ -121,3 +114,19 @@ def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dic
     finally:
         runner.attribute_errors_to("")  # stopping the cluster may cause warnings
     return 1 if runner.failed else 0
+
+
+def _reset(runner: CommandRunner, commands: Commands) -> None:
+    """Replace the cluster with a new one. Raises StartupError.
+
+    A signal that arrives meanwhile raises Stop as soon as the new cluster exists, before the old recording is erased.
+    """
+    runner.end_input()
+    runner.attribute_errors_to("")  # stopping the cluster may cause warnings
+    signals.block()
+    runner.cluster.close()
+    runner.failed |= runner.cluster.has_bug
+    tracing.disable()
+    runner.cluster = _start_cluster(runner, runner.cluster.settings, commands)
+    signals.unblock()
+    runner.begin_run(interactive=True)

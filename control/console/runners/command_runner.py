@@ -58,13 +58,28 @@ class CommandRunner:
             from control.history import begin_history
 
             path = arguments.history or self.cluster.record / "history"
-            self.history = begin_history(path, arguments, version, self.recording_failed)
+            previous, self.history = self.history, begin_history(path, arguments, version, self.recording_failed)
+            if previous is not None:  # from before a `reset`; if it were closed first, the reader of a pipe would exit
+                previous.close()
             header["history"] = os.path.abspath(path)
         scripts = ["standard input" if name == "-" else name for name in arguments.scripts or ["-"]]
         tracing.event("run", version=version, options=sys.argv[1:], scripts=["the prompt"] if interactive else scripts)
         self.output.begin_run(header)
         for text in self.cluster.startup_warnings:
             self.warning(text)
+
+    def end_input(self) -> None:
+        """Record that this cluster has got its last line."""
+        if self.history is not None:
+            self.history.end_input()
+
+    def end_run(self) -> None:
+        """Close the history and the trace, and warn if the trace is incomplete. The cluster must have stopped."""
+        if tracing.failure:
+            self.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
+        tracing.disable()
+        if self.history is not None:
+            self.history.close()
 
     # -- commands ------------------------------------------------------------------------------------------
 

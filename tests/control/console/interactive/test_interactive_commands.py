@@ -4,6 +4,8 @@ import os
 import re
 import shutil
 import signal
+import subprocess
+import sys
 import termios
 from pathlib import Path
 
@@ -12,6 +14,7 @@ from support.pages import data_of
 from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze, sentences
 
 from base.diagnostics.tracing import read_run
+from base.system.process_table import children, descriptors, threads
 from scripts.dev.driver import command, processes, run, wait_until
 from tools.report.builder import build_timeline
 
@@ -426,6 +429,33 @@ def test_warning_at_the_end_names_no_command(tmp_path: Path, keys: str) -> None:
         shutil.rmtree(data)
         terminal.end(keys)
     assert errors.read_text() == f"warning: {data}/server-0: deleted while server 0 was running; its store is lost\n"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable without /proc")
+def test_reset_leaks_nothing(tmp_path: Path) -> None:
+    options = [f"--{name}={tmp_path / name}" for name in ("data-dir", "trace", "history")]
+    with Terminal(tmp_path, *options) as terminal:
+        pid, counts = terminal.process.pid, set()
+        for _ in range(3):
+            assert terminal.do("joinServer 0") == terminal.do("joinClient 5 0") == []
+            terminal.do("reset")
+            counts.add((len(descriptors(pid)), len(threads(pid)), len(children(pid))))
+        assert len(counts) == 1
+        assert "in use by another master" in run(b"", options[0]).errors[0]
+
+
+def test_reset_keeps_the_reader_of_a_history_pipe(tmp_path: Path) -> None:
+    os.mkfifo(history := tmp_path / "history")
+    with (
+        Terminal(tmp_path, f"--history={history}") as terminal,
+        subprocess.Popen(["cat", history], stdout=subprocess.PIPE) as reader,
+    ):
+        try:
+            terminal.do("reset")
+            terminal.end("exit\r")
+            assert reader.communicate()[0].count(b'{"history": ') == 2
+        finally:
+            reader.kill()
 
 
 def test_reset_keeps_input_and_data_dir(tmp_path: Path) -> None:

@@ -2,12 +2,13 @@
 
 import os
 import signal
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from support.terminal import CTRL_C, PROMPT, Terminal, both_terminals, freeze, paste, start_cluster
 
-from scripts.dev.driver import LIMIT_SECONDS, processes, run, state, wait_until
+from scripts.dev.driver import LIMIT_SECONDS, processes, run, run_directory, state, wait_until
 
 
 @pytest.mark.long
@@ -141,6 +142,37 @@ def test_ctrl_c_during_reset_discards_lines(tmp_path: Path, send) -> None:
             terminal.until_shown("has been reset")
             terminal.end("exit\r")
         assert PROMPT + "joinServer 0" not in terminal.lines
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
+def test_signal_while_reset_stops_the_cluster(tmp_path: Path, signum: signal.Signals) -> None:
+    """The reset waits for a frozen server. It must finish with that one, and leave no new cluster."""
+    with Terminal(tmp_path) as terminal:
+        directory = start_cluster(terminal)
+        server = freeze(terminal, "server 0")
+        terminal.type("reset\r")
+        wait_until(lambda: "client 5" not in processes(directory), "the reset to begin")
+        terminal.send_signal(signum)
+        with suppress(ProcessLookupError):  # its watchdog may have killed it
+            os.kill(server, signal.SIGCONT)
+        assert terminal.end() == 128 + signum
+        assert run_directory(terminal.process.pid) is None
+
+
+@pytest.mark.long
+def test_signal_while_reset_opens_the_history(tmp_path: Path) -> None:
+    """The reset blocks when it opens its history, a pipe that nobody reads by then."""
+    os.mkfifo(history := tmp_path / "history")
+    with Terminal(tmp_path, f"--history={history}") as terminal:
+        with history.open("rb"):
+            terminal.until_prompt()
+        directory = terminal.find_run()
+        terminal.type("reset\r")
+        wait_until(lambda: run_directory(terminal.process.pid) not in (None, directory), "the next cluster")
+        terminal.find_run()
+        terminal.send_signal(signal.SIGTERM)
+        assert terminal.end() == 128 + signal.SIGTERM
 
 
 @pytest.mark.long
