@@ -17,13 +17,14 @@ from pathlib import Path
 from base.formats.commands import COMMAND_NAMES
 from base.system.output_file import AnyPath
 from base.system.text import WHITESPACE_PATTERN, LineSplitter, NotTextError, is_blank_or_comment, stripped
+from base.system.user_errors import MultilineError
 
 SAMPLE_BYTES = 1 << 20
 SAMPLE_LINES = 10
 """How much of a file is examined to decide whether it is a script. Comments and blank lines are not counted."""
 
 
-class OutputError(Exception):
+class OutputError(MultilineError):
     """An output can't or mustn't be written. The message names its path and the cause."""
 
 

@@ -21,7 +21,7 @@ from tempfile import TemporaryDirectory
 from base.system.output_file import naming, write_file
 from base.system.stop_signals import deferred_signals
 from control.output_paths import OutputError, check_outputs
-from tools.cli.shared import add_requirement_options, at_least, called, make_parser, run_main
+from tools.cli.shared import add_requirement_options, at_least, called, fail, make_parser, run_main
 from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, private_tests
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import ASSIGNMENT, FILE, read_suite
@@ -45,7 +45,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     handout, tests, private = (options.folder / name for name in ("handout.md", "tests", "private-tests"))
     for path in (handout, tests, private) if options.hidden else (handout, tests):
         if os.path.lexists(path):
-            parser.exit(2, f"error: {path} already exists\n")
+            return fail(f"{path} already exists")
     try:
         check_outputs(folders=[options.folder])
         folders = {tests: _public_tests(options), options.folder: {handout.name: _handout(options).encode()}}
@@ -54,9 +54,9 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
             folders[private] = private_tests(folders[tests], options.hidden, seed)
         _write(options.folder, folders)
     except OutputError as error:
-        parser.exit(2, f"error: {error}\n")
+        return fail(str(error))
     except OSError as error:
-        parser.exit(2, f"error: {error.filename or options.folder}: {error.strerror}\n")
+        return fail(f"{error.filename or options.folder}: {error.strerror}")
     cases = read_suite(tests).cases
     print(f"Handout: {handout}\nTests: {tests} ({_size(cases)})")
     if options.hidden:

@@ -40,6 +40,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from base.system.user_errors import ArgumentParser
 from control.output_paths import OutputError, check_outputs
 from scripts.dev.baselines import bare_put_seconds
 from scripts.dev.benchmarks import BENCHMARKS, profile
@@ -52,7 +53,7 @@ from tools.cli.shared import need, run_main
 
 def main() -> int:
     """Return the exit status: 1 if a target was missed."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"which benchmarks: {', '.join(BENCHMARKS)}")
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument("--profile", action="store_true", help="only show what a put costs each kind of process")

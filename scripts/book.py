@@ -13,7 +13,6 @@ from base import environment
 
 environment.enter(__name__)
 
-import argparse
 import json
 import re
 import shutil
@@ -22,6 +21,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from base.system.user_errors import ArgumentParser
 from tools.cli.shared import need, run_main
 
 ROOT = Path(environment.ROOT)
@@ -38,7 +38,7 @@ CODE_SPAN = re.compile(r"(`+).+?\1")
 
 def main() -> int:
     """Return the exit status."""
-    parser = argparse.ArgumentParser(description="Build the documentation site.")
+    parser = ArgumentParser(description="Build the documentation site.")
     parser.add_argument(
         "-o", "--output", type=Path, default=ROOT / "book", metavar="DIR", help="output directory (default: book/)"
     )

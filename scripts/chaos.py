@@ -21,15 +21,15 @@ from base import environment
 
 environment.enter(__name__)
 
-import argparse
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
+from base.system.user_errors import ArgumentParser
 from scripts.dev.chaos import Round, run_rounds
 from scripts.dev.chaos_checker import ViolationError
 from scripts.dev.lab import LabError
-from tools.cli.shared import at_least, minutes, need, run_main, show_progress
+from tools.cli.shared import at_least, minutes, need, print_messages, run_main, show_progress
 
 
 @contextmanager
@@ -43,12 +43,13 @@ def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
         with dask_lab(["alpha", "beta", "gamma"]) as cluster:
             yield lambda seed: ClusterRound(seed, cluster)
     except LabError as error:
-        sys.exit(f"error: can't create virtual hosts: {error}")
+        print_messages("error", [f"can't create virtual hosts: {error}"])
+        sys.exit(1)
 
 
 def main() -> int:
     """Return the exit status: 1 for a violation."""
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         description="Run random scripts on real processes while killing, freezing and starving them at random.",
         epilog="The seed determines the scripts and the faults, but not their timing.",
     )

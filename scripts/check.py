@@ -16,7 +16,7 @@ import json
 from collections.abc import Sequence
 
 from checking.history.verdict import check_stream, format_verdict
-from tools.cli.shared import make_parser, run_main
+from tools.cli.shared import fail, make_parser, run_main
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -40,7 +40,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         with sys.stdin.buffer if options.history == "-" else open(options.history, "rb") as file:
             verdict, excerpt = check_stream(file)
     except OSError as error:
-        parser.exit(2, f"error: {source}: {error.strerror}\n")
+        return fail(f"{source}: {error.strerror}")
     try:
         if options.json:
             print(json.dumps(verdict._asdict()))

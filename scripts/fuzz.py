@@ -31,12 +31,13 @@ if __name__ == "__main__" and "--coverage" in sys.argv:
     ):
         import control.language.script_reader  # noqa: F401 - also imports control.language.grammar
 
+from base.system.user_errors import ArgumentParser
 from scripts.dev import fuzz
 
 
 def main() -> int:
     """Return the exit status: 1 if the parsers disagree."""
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,  # the check above needs --coverage spelled out

@@ -101,7 +101,7 @@ def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namesp
     if options.name and given:
         parser.error("workload options cannot be combined with a script")
     if options.name:
-        options.script = _read(options.name, parser)
+        options.script = _read(options.name)
     else:
         defaults = argparse.ArgumentParser()
         add_options(defaults)
@@ -110,16 +110,16 @@ def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namesp
     return options
 
 
-def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
+def _read(name: str) -> bytes:
     """Read a script, or exit with status 2 if it is unreadable, too large or not text."""
     try:
         script = read_stream(sys.stdin.buffer) if name == "-" else read_file(Path(script_path(name)))
         check_line_count(script, name)
         clean(script)  # raises NotTextError
     except OSError as error:
-        parser.exit(2, f"error: {name}: {error.strerror}\n")
+        sys.exit(fail(f"{name}: {error.strerror}"))
     except NotTextError as error:
-        parser.exit(2, f"error: {name}: {error}\n")
+        sys.exit(fail(f"{name}: {error}"))
     return script
 
 

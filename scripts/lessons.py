@@ -14,20 +14,18 @@ from base import environment
 
 environment.enter(__name__, ("msgpack",))
 
-import argparse
 import tempfile
 from pathlib import Path
 
 from base.system.output_file import write_file
+from base.system.user_errors import ArgumentParser
 from scripts.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
 from tools.cli.shared import run_main
 
 
 def main() -> int:
     """Write the pages and return the exit status."""
-    parser = argparse.ArgumentParser(
-        description="Generate the lesson pages in docs/lessons/ from the scripts in examples/."
-    )
+    parser = ArgumentParser(description="Generate the lesson pages in docs/lessons/ from the scripts in examples/.")
     parser.add_argument("--no-pictures", action="store_true", help="do not redraw the diagrams")
     arguments = parser.parse_args()
     PAGES.mkdir(exist_ok=True)

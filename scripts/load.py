@@ -17,13 +17,13 @@ from base import environment
 
 environment.enter(__name__)
 
-import argparse
 import time
 from collections.abc import Callable
 from random import Random
 from typing import NamedTuple
 
 from base.system import process_table
+from base.system.user_errors import ArgumentParser
 from scripts.dev.driver import MasterProcess
 from scripts.dev.oracle import Oracle, PredictionError
 from tools.cli.shared import at_least, run_main
@@ -162,7 +162,7 @@ def run(operations: int, cycles: int, seed: int, show: Callable[[str], None] = p
 
 def main() -> int:
     """Return the exit status: 1 for a wrong answer or a leak."""
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         description="Check every answer of a long run, and look for memory, descriptor and thread leaks."
     )
     parser.add_argument(

@@ -28,7 +28,7 @@ from control.language.examples import script_path
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable
 from tools.cli.forked_masters import JobResult, ScriptJob, preload, run_all
-from tools.cli.shared import at_least, make_parser, run_main
+from tools.cli.shared import at_least, fail, make_parser, run_main
 from tools.cli.stopping import SignalRelay
 
 
@@ -76,7 +76,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     except OSError as error:
         if not error.filename:  # standard output
             raise
-        parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
+        return fail(f"{error.filename}: {error.strerror}")
     return 1 if failed else 0
 
 

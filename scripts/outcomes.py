@@ -33,7 +33,7 @@ from checking.outcomes.render import page, text, to_dict
 from control.console.command_line import API_VARIABLE
 from control.language.examples import script_path
 from control.output_paths import OutputError, check_outputs
-from tools.cli.shared import at_least, fail, make_parser, progress_if_slow, run_main
+from tools.cli.shared import at_least, fail, make_parser, print_messages, progress_if_slow, run_main
 from tools.cli.stopping import try_to_die_with_parent
 
 DEFAULT_SCHEDULES = 20
@@ -122,7 +122,7 @@ def _print_script(found: Outcomes, number: int) -> int:
         with progress_if_slow(FINDING_SCHEDULES):
             script = forcing_script(found, found.outcomes[number - 1])
     except UnforceableError as error:
-        print(f"error: output {number}: {error}", file=sys.stderr)
+        print_messages("error", [f"output {number}: {error}"])
         return 1
     sys.stdout.buffer.write(script)
     return 0

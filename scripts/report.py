@@ -31,7 +31,7 @@ from control.language.examples import script_path
 from control.language.grammar import CommandError
 from control.output_paths import OutputError, check_outputs
 from control.own_outputs import check_replaceable, write_own
-from tools.cli.shared import make_parser, open_in_browser, progress_if_slow, run_main
+from tools.cli.shared import make_parser, open_in_browser, print_messages, progress_if_slow, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
 from tools.report.html_page import comparison, page
@@ -154,7 +154,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             if output:
                 _write(output, _page(timeline, options))
     except (MismatchError, OutputError, TraceError, UnsupportedCommandError) as error:
-        print(f"error: {error}", file=sys.stderr)
+        print_messages("error", [str(error)])
         return 1
     if output and not options.output:
         print(f"Report: {output}", file=sys.stderr)

@@ -31,6 +31,7 @@ import traceback
 from pathlib import Path
 
 from base.system.text import NotTextError, clean, read_file
+from base.system.user_errors import ArgumentParser
 from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
@@ -129,7 +130,7 @@ def scale(options: argparse.Namespace) -> int:
 
 def main() -> int:
     """Run the chosen mode. Return 0 on success, 1 if an invariant was violated, and 2 for bad input."""
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         description="Run simulated clusters: thousands to find bugs, or a large one to see how gossip scales.",
         epilog="checking/simulator/simulation.py explains what is simulated, and what the steps of a schedule do.",
     )

@@ -14,7 +14,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import NoReturn
 
-from tools.cli.shared import called, make_parser, run_main
+from tools.cli.shared import called, fail, make_parser, run_main
 
 PROGRAMS = {
     "run": "run scripts or the interactive prompt (the default)",
@@ -45,10 +45,7 @@ def main() -> int:
     if first in ("-h", "--help"):
         _help()
     if first.isalpha() and first not in PROGRAMS and not _script_exists(first):
-        from control.console.output.streams import say
-
-        say(f"error: {_unknown_command(first)}")
-        return 2
+        return fail(_unknown_command(first))
     if sys.argv[1:2] == ["run"]:
         del sys.argv[1]
     os.environ.setdefault("DAADKVS_COMMAND", called())  # for the master's --help

@@ -32,6 +32,8 @@ from base.processes import run_directory
 from base.processes.run_directory import Agent, Owner, Process
 from base.system import process_table
 from base.system.deadline import Deadline
+from base.system.user_errors import one_line
+from tools.cli.shared import print_messages
 
 MASTER = Path(ROOT, "master.py")
 DAADKVS = Path(ROOT, "scripts", "subcommands.py")
@@ -43,11 +45,10 @@ KILL_TIMEOUT_SECONDS = 10.0
 """How long to wait for a killed process. One that is blocked on a broken disk may never exit."""
 
 
-def _write_line(fd: int, text: str) -> None:
-    """Write text as one line, escaping the control characters that a file name may contain."""
-    line = "".join(f"\\x{ord(c):02x}" if c < " " else c for c in text) + "\n"
+def _write_line(text: str) -> None:
+    """Write text to stdout as one line, escaping the control characters that a file name may contain."""
     with suppress(OSError):  # the cleanup continues even if nobody reads its output
-        os.write(fd, line.encode("utf-8", "surrogateescape"))
+        os.write(1, f"{one_line(text)}\n".encode())
 
 
 class _OpenDirectory(NamedTuple):
@@ -87,7 +88,7 @@ class Cleanup:
         if os.path.lexists(folder):
             self._fail(f"{folder}: it could not be removed")
         else:
-            _write_line(1, f"removed {folder}")
+            _write_line(f"removed {folder}")
 
     def _check_reachable(self, agent: Agent) -> None:
         """Report an error if an agent's host is unreachable."""
@@ -101,7 +102,8 @@ class Cleanup:
 
     def _fail(self, text: str) -> None:
         self.failed = True
-        _write_line(2, f"error: {text}")
+        with suppress(OSError):
+            print_messages("error", [text])
 
     def _clean_run(self, run: _OpenDirectory) -> None:
         owner = run_directory.read_owner(run.folder)
@@ -129,7 +131,7 @@ class Cleanup:
             if not (is_target(pid, argv) and is_still_target(pid)):
                 continue  # it may have exited along with an earlier target
             if process_table.kill(pid, KILL_TIMEOUT_SECONDS, is_still_target):
-                _write_line(1, f"ended {label} {pid}")
+                _write_line(f"ended {label} {pid}")
                 killed += 1
             else:
                 self._fail(f"{label} {pid} was killed, but has not exited")
@@ -143,7 +145,7 @@ class Cleanup:
             os.rmdir(run.name, dir_fd=parent)
         except FileNotFoundError:
             return  # the run itself has removed it
-        _write_line(1, f"removed {run.path}")
+        _write_line(f"removed {run.path}")
 
 
 def _remove_stores(base: str, prefix: str) -> None:

@@ -14,6 +14,7 @@ from base.formats.limits import (
     SHORTEST_TIMEOUT_SECONDS,
     STABILIZE_TIMEOUT_SECONDS,
 )
+from base.system.user_errors import ArgumentParser
 from control.console.output.streams import OutputClosedError, report_closed_output, say, write_all
 from control.language import grammar
 from control.language.examples import script_path
@@ -158,7 +159,7 @@ def _check_engine(parser: argparse.ArgumentParser, arguments: Arguments) -> None
 
 
 def _parser(version: str) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         prog=os.environ.get(COMMAND_VARIABLE),  # by default, the name of the file that was started
         description="Daadkvs, an eventually consistent, distributed key-value store.\n"
         "Reads commands, one per line, from the given files or from standard input;\n"

@@ -1,6 +1,5 @@
 """Measure how many wrong stores the ready-made suite lets through, or choose its dense tests."""
 
-import argparse
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
@@ -8,6 +7,7 @@ from itertools import islice
 from pathlib import Path
 
 from base.formats.commands import Command
+from base.system.user_errors import ArgumentParser
 from scripts.dev.variants import Answer, Answers, Variant, as_call, correct_store, mutants, slips
 from tools.grading.dense_scripts import dense_scripts
 from tools.grading.judging.case import Case
@@ -139,7 +139,7 @@ def _propose(tests: Sequence[GradedTest], scripts: int, folder: Path) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = ArgumentParser(description=__doc__)
     parser.add_argument("--training", action="store_true", help="measure the training designs, not the held-out ones")
     parser.add_argument("--choose", type=Path, metavar="DIR", help="instead, write dense scripts to this new folder")
     parser.add_argument(

@@ -21,6 +21,7 @@ from base.diagnostics import module_output
 from base.system.stop_signals import deferred_signals
 from control.hosts import load_roles
 from control.own_outputs import capturing
+from tools.cli.shared import print_messages
 from tools.cli.stopping import END_TIMEOUT_SECONDS, SignalRelay
 
 
@@ -137,7 +138,7 @@ def run_all(
 
 
 def _print_error(error: OSError) -> None:
-    os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
+    print_messages("error", [f"{error.filename}: {error.strerror}"])
 
 
 def _run_child(script: Path, captures: list[int], options: Sequence[str], relay: SignalRelay) -> NoReturn:

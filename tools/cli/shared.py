@@ -20,14 +20,12 @@ from importlib.util import find_spec
 from typing import Any, NoReturn
 
 from base.environment import IS_CHECKOUT, ROOT
-from base.system.display import printable
 from base.system.foreground import is_in_foreground
+from base.system.user_errors import ArgumentParser, one_line
 
 _WITHOUT_MAKE = "python3 -m daadkvs"
 
 _SLOW_SECONDS = 2.0
-
-MAX_MESSAGE_LENGTH = 1000
 
 
 def called() -> str:
@@ -60,7 +58,7 @@ def make_parser(
         examples = tuple(example.replace("--master daadkvs", "--master ./master.py") for example in examples)
     lines = [re.sub(r"\bdaadkvs\b", lambda _: called(), example) for example in examples]
     shown = "\n".join([f"example{'s'[: len(lines) > 1]}:", *(f"  {line}" for line in lines)])
-    return argparse.ArgumentParser(
+    return ArgumentParser(
         prog=program,
         usage=usage,
         description=filled(description),
@@ -110,19 +108,19 @@ def output_gone(error: OSError) -> int:
     """Report a write error on stdout, unless it is a broken pipe, and return the exit status 2."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # keep Python from reporting it again at exit
     if not isinstance(error, BrokenPipeError):
-        print(f"error: standard output: {error.strerror}", file=sys.stderr)
+        fail(f"standard output: {error.strerror}")
     return 2
 
 
 def print_messages(severity: str, messages: Iterable[str]) -> None:
     """Print each message as one line on stderr, escaped and shortened, after a *severity* such as "warning"."""
     for message in messages:
-        print(f"{severity}: {printable(message, MAX_MESSAGE_LENGTH)}", file=sys.stderr)
+        print(f"{severity}: {one_line(message)}", file=sys.stderr)
 
 
-def fail(message: str) -> int:
-    """Print each line of a message as an error, and return the exit status 2."""
-    print_messages("error", message.splitlines())
+def fail(*messages: str) -> int:
+    """Print each message as an error, and return the exit status 2. For a `MultilineError`, pass its `args`."""
+    print_messages("error", messages)
     return 2
 
 
@@ -182,8 +180,7 @@ def need(package: str, requirements: str) -> None:
         how = f"{shlex.quote(python)} -m pip install -r scripts/{requirements}"
         if not IS_CHECKOUT:
             how = f"{shlex.quote(sys.executable)} -m pip install {package}"
-        print(f"error: the package {package} is missing: {how}", file=sys.stderr)
-        sys.exit(2)
+        sys.exit(fail(f"the package {package} is missing: {how}"))
 
 
 _OPEN = "import sys, webbrowser; webbrowser.open(sys.argv[1])"
@@ -195,7 +192,7 @@ def open_in_browser(address: str, name: str) -> None:
     try:
         webbrowser.get()
     except webbrowser.Error:
-        print(f"{name} can't be opened here: there is no browser", file=sys.stderr)
+        print(one_line(f"{name} can't be opened here: there is no browser"), file=sys.stderr)
         return
     nowhere = subprocess.DEVNULL
     command = [sys.executable, "-I", "-c", _OPEN, address]
