@@ -52,14 +52,14 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     try:
         suite = read_suite(options.tests)
         if suite.problems:  # A part of the suite would give wrong marks.
-            raise SuiteError("\n".join(suite.problems))
+            raise SuiteError(*suite.problems)
         inputs = [path for path in options.tests.rglob("*") if path.suffix != ".zip"]  # not an earlier output
         check_outputs([output], inputs=[options.requirements, options.tests, *inputs])
         if not options.output:
             check_replaceable([output], "name a file with -o")
         print_messages("warning", [*suite.warnings, *_check_time(suite, options.total_time)])
     except (SuiteError, OutputError) as error:
-        return fail(str(error))
+        return fail(*error.args)
     cases, rules = suite.cases, suite.rules_of("", options.master)
     explained = []
     for number, case in enumerate(cases, 1):
@@ -72,7 +72,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         write = write_own if output.name == _OUTPUT.name else write_file  # a later run may choose that name by itself
         write(output, archive)
     except OSError as error:
-        parser.exit(2, f"error: {error.filename or output}: {error.strerror}\n")
+        return fail(f"{error.filename or output}: {error.strerror}")
     points = total_points(cases)
     print(f"{output}: {counted(len(cases), 'test')}, {points:g} point{'s' * (points != 1)}")
     if suite.exceptions:

@@ -34,11 +34,11 @@ from pathlib import Path
 
 from base.system.display import printable
 from base.system.process_table import HAS_PROC
+from base.system.user_errors import one_line
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
 from tools.cli.shared import (
-    MAX_MESSAGE_LENGTH,
     at_least,
     between,
     fail,
@@ -122,7 +122,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         show_progress("")
         return 128 + stop.signum
     except (OutputError, SuiteError, RosterError, SubmissionError) as error:
-        return fail(str(error))
+        return fail(*error.args)
     except Exception as error:
         return fail(exit_message(error))
 
@@ -133,7 +133,7 @@ def _run(options: argparse.Namespace) -> int:
     if options.user and (problem := user_problem(options.user)):
         return fail(problem)
     if missing := [path for path in options.submissions if not os.path.lexists(path)]:
-        return fail("\n".join(f"{path}: no such submission" for path in missing))
+        return fail(*(f"{path}: no such submission" for path in missing))
     options.python = options.python and choose_python(options.python)
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
@@ -318,7 +318,7 @@ def _print_closing_notes(
         lines.append(f"note: {options.gradebook} has the grades{scaled}. {advice}")
         lines += (f"  {student.name}: {grade} in an empty cell" for student, grade in gradebook.filled.items())
     lines += [] if quiet and options.no_namespaces else notes
-    lines = [printable(line, MAX_MESSAGE_LENGTH) for line in lines]
+    lines = [one_line(line) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:

@@ -86,9 +86,9 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     except signals.Stop as stop:  # before or after the search
         return 128 + stop.signum
     except (SuiteError, SettingError, SubmissionError, OutputError) as error:
-        return fail(str(error).replace(GUARANTEES_ADVICE, ", or omit --strict"))
+        return fail(*(message.replace(GUARANTEES_ADVICE, ", or omit --strict") for message in error.args))
     except CannotRunError as error:
-        summary, *output = str(error).split("\n")
+        summary, *output = error.args
         status = fail(f"the program can't be run: {summary}")
         for line in output:
             print(line, file=sys.stderr)
@@ -257,7 +257,7 @@ def _read_setup(options: argparse.Namespace) -> _Setup:
     elif options.tests:
         suite = read_suite(options.tests, overrides=overrides)
         if suite.problems:
-            raise SuiteError("\n".join(suite.problems))
+            raise SuiteError(*suite.problems)
         cases = [case.renumbered() for case in suite.cases]
     else:
         parts = ["tests", "durability"] if settings.durable else ["tests"]
@@ -285,7 +285,8 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
     if program.problem:
         lines = [printable(line.expandtabs(), 200) for line in program.built.splitlines() if line.strip()]
         if program.build_failed and len(lines) > 1:
-            raise CannotRunError("\n  ".join([f"{program.problem}. End of its output:", *lines[-_BUILD_LINES:]]))
+            quoted = [f"  {line}" for line in lines[-_BUILD_LINES:]]
+            raise CannotRunError(f"{program.problem}. End of its output:", *quoted)
         raise CannotRunError(program.problem)
     return program
 

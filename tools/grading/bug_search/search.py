@@ -12,6 +12,7 @@ from functools import partial
 from itertools import islice
 
 from base.system.display import printable
+from base.system.user_errors import MultilineError
 from tools.grading.bug_search.descriptions import STDIN_HINT
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.portable import Commands
@@ -47,7 +48,7 @@ _TRIVIAL_SCRIPT = (
 )
 
 
-class CannotRunError(Exception):
+class CannotRunError(MultilineError):
     """The program doesn't start. The message says how it failed."""
 
 
@@ -178,7 +179,9 @@ class BugSearch:
             output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
             hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
-            raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
+            if not output:
+                raise CannotRunError(summary)
+            raise CannotRunError(summary, "End of stdout:", *(f"  {line}" for line in output))
 
     def _adopt_pattern(self, trial: Trial, source: Source) -> Trial:
         """If a pattern makes a run in the wrong format readable, use it from now on, and return the rechecked run.

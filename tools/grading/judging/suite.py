@@ -20,6 +20,7 @@ from base.formats.commands import STANDARD_NAMES, Command, UnsupportedCommandErr
 from base.system.files import exists
 from base.system.output_file import write_file
 from base.system.text import NotTextError, TooLargeError, clean, read_file
+from base.system.user_errors import MultilineError
 from checking.outcomes.plan import make_plan
 from control.language.grammar import CommandError, parse
 from tools.grading.judging.allowed import Allowed
@@ -57,7 +58,7 @@ _OUTPUT_FOLDERS = ("out", "output", "outputs", "ans", "answers", "expected")
 _INPUT_FOLDERS = ("in", "input", "inputs")
 
 
-class SuiteError(Exception):
+class SuiteError(MultilineError):
     """A folder or a test can't be used. The message names the file and the cause."""
 
 
@@ -158,7 +159,7 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     warnings: list[str] = []
     known = {*files, *(output for outputs in files.values() for output in outputs)}
     if unknown := sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files}):
-        raise SuiteError("\n".join(f"{folder}: there is no test {name!r}" for name in unknown))
+        raise SuiteError(*(f"{folder}: there is no test {name!r}" for name in unknown))
     for path, outputs in files.items():
         name = normalize_name(path.stem)
         if only and name not in only:
@@ -180,7 +181,8 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     unused = [path for path in _entries(folder) if path not in known and _looks_like_output(path, cases)]
     warnings += map(describe_unused_output, unused)
     if not cases:
-        raise SuiteError("\n".join(problems + warnings) or f"{folder}: no test is left")
+        reasons = problems + warnings or [f"{folder}: no test is left"]
+        raise SuiteError(*reasons)
     return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions, tuple(warnings), tuple(unused))
 
 

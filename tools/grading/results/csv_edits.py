@@ -55,7 +55,7 @@ def with_edits(record: ClassRecord, csv: Path, time: int) -> ClassRecord:
             except _ChangeError as error:
                 complaints = error.args
     if not found:
-        raise OutputError("\n".join(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
+        raise OutputError(*(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
     hand_marks, rows = min(found, key=lambda edits: len(edits[0]))
     return replace(record, hand_marks=(*record.hand_marks, *hand_marks), tables=(tuple(rows),))
 
