@@ -18,7 +18,7 @@ from scripts.dev import workload_benchmarks
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from scripts.dev.batch_benchmarks import batches, interleaved
 from scripts.dev.browser import NoBrowserError, launched, opened, started_playwright
-from scripts.dev.clock_benchmarks import siblings
+from scripts.dev.clock_benchmarks import long_pull, siblings
 from scripts.dev.driver import ROOT
 from scripts.dev.host_benchmarks import hosts, hosts_100
 from scripts.dev.measure import (
@@ -387,6 +387,7 @@ BENCHMARKS: dict[str, Callable[[], Iterable[Row]]] = {
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
     "siblings": siblings,
+    "long-pull": long_pull,
     "restarts": workload_benchmarks.restarts,
     "why-record": workload_benchmarks.why_record,
     "non-ascii": workload_benchmarks.non_ascii,
