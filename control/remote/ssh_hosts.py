@@ -198,6 +198,7 @@ class SshHosts:
         _wait(*processes)
         for process in processes:
             _kill(process)
+        self._processes.clear()  # which closes their pipes, once no login thread uses them
 
 
 def _route_to(name: str) -> _Route:

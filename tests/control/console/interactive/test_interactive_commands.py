@@ -10,6 +10,7 @@ import termios
 from pathlib import Path
 
 import pytest
+from support.local_ssh import path_with_local_ssh
 from support.pages import data_of
 from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze, sentences
 
@@ -432,15 +433,24 @@ def test_warning_at_the_end_names_no_command(tmp_path: Path, keys: str) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="not applicable without /proc")
-def test_reset_leaks_nothing(tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_hosts", [False, True], ids=["local", "ssh"])
+def test_reset_leaks_nothing(tmp_path: Path, has_hosts: bool) -> None:
     options = [f"--{name}={tmp_path / name}" for name in ("data-dir", "trace", "history")]
-    with Terminal(tmp_path, *options) as terminal:
-        pid, counts = terminal.process.pid, set()
-        for _ in range(3):
+    environment = {}
+    if has_hosts:
+        options.append("--hosts=127.0.0.1")
+        environment["PATH"] = path_with_local_ssh(tmp_path)
+    with Terminal(tmp_path, *options, environment=environment) as terminal:
+
+        def held() -> list[int]:
+            return [len(kind(terminal.process.pid)) for kind in (descriptors, threads, children)]
+
+        terminal.until_prompt()
+        first = held()
+        for _ in range(2):
             assert terminal.do("joinServer 0") == terminal.do("joinClient 5 0") == []
             terminal.do("reset")
-            counts.add((len(descriptors(pid)), len(threads(pid)), len(children(pid))))
-        assert len(counts) == 1
+        wait_until(lambda: held() == first, "the old clusters' resources to go")  # a host's thread may end late
         assert "in use by another master" in run(b"", options[0]).errors[0]
 
 
