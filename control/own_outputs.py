@@ -18,7 +18,7 @@ from functools import cache
 from io import FileIO
 from pathlib import Path
 
-from base.system.files import write_all
+from base.system.files import write_at
 from base.system.output_file import is_stream, naming, write_file
 from control.output_paths import OutputError, can_write, check_outputs
 
@@ -54,7 +54,7 @@ def write_own(path: Path, data: bytes) -> None:
         _drop_obsolete_entries(path.parent.absolute())
         with _locked_ledger(path.parent) as ledger:
             entry = _entry(path.name, hashlib.sha256(data).hexdigest())
-            write_all(ledger.fileno(), b"\n" + entry, ledger.seek(0, os.SEEK_END))
+            write_at(ledger.fileno(), b"\n" + entry, ledger.seek(0, os.SEEK_END))
             write_file(path, data)
 
 
@@ -97,7 +97,7 @@ def _drop_obsolete_entries(folder: Path) -> None:
         found = dict(_ENTRY.findall(ledger.readall()))
         current = {name: _entry_of(folder / json.loads(name)) for name in set(found.values())}
         kept = b"\n".join(entry for entry, name in found.items() if entry == current[name])
-        write_all(ledger.fileno(), kept, 0)  # in place, to keep the lock and to need no disk space
+        write_at(ledger.fileno(), kept, 0)  # in place, to keep the lock and to need no disk space
         ledger.truncate(len(kept))
 
 

@@ -43,7 +43,7 @@ from typing import NamedTuple
 import msgpack
 
 from base.system.display import escape_surrogates
-from base.system.files import open_file, remove, sync, write_all
+from base.system.files import open_file, remove, sync, write_at
 
 
 class RecordKind:
@@ -382,7 +382,7 @@ class RecordFile:
             if self._dirty_tail:
                 self.truncate_tail()
             self._dirty_tail = True
-            write_all(self._fd, record, self.size)
+            write_at(self._fd, record, self.size)
             if sync:
                 self.sync()
         except (OSError, StorageError) as error:

@@ -19,7 +19,7 @@ _NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
 """How F_FULLFSYNC fails on volumes that support only fsync: network file systems, FUSE and some external disks."""
 
 
-def write_all(fd: int, data: bytes, offset: int) -> None:
+def write_at(fd: int, data: bytes, offset: int) -> None:
     """Write all of *data* at *offset*. Raises OSError."""
     done = 0
     with memoryview(data) as view:
@@ -86,7 +86,7 @@ def write_synced(path: Path, flags: int, content: bytes) -> None:
     """Open a file with `open_file`, write *content* at its start, and flush it to stable storage. Raises OSError."""
     fd = open_file(path, flags)
     try:
-        write_all(fd, content, 0)
+        write_at(fd, content, 0)
         sync(fd)
     finally:
         os.close(fd)

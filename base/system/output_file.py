@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system.descriptors import possible_descriptors, write_fully
-from base.system.files import write_all
+from base.system.files import write_at
 from base.system.stop_signals import deferred_signals
 
 AnyPath = str | os.PathLike[str]
@@ -124,7 +124,7 @@ def _write_and_rename(target: Path, data: bytes, like: Path | None, *, is_new: b
         with open(fd, "wb", buffering=0):
             if like and not _copy_permissions(like, draft) and not is_new:
                 raise OSError(errno.EPERM, os.strerror(errno.EPERM))
-            write_all(fd, data, 0)
+            write_at(fd, data, 0)
             if not is_new:
                 os.fsync(fd)  # or a power failure could leave neither version
         draft.replace(target)
@@ -171,9 +171,9 @@ def _may_be_wider(path: Path, other: Path) -> bool:
 def _overwrite(fd: int, data: bytes, earlier: bytes) -> None:
     """Write over a file's content. If that fails, put the *earlier* content back, which still has its disk space."""
     try:
-        write_all(fd, data, 0)
+        write_at(fd, data, 0)
     except OSError:
         os.ftruncate(fd, len(earlier))
-        write_all(fd, earlier, 0)
+        write_at(fd, earlier, 0)
         raise
     os.ftruncate(fd, len(data))

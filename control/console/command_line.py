@@ -15,7 +15,7 @@ from base.formats.limits import (
     STABILIZE_TIMEOUT_SECONDS,
 )
 from base.system.user_errors import ArgumentParser
-from control.console.output.streams import OutputClosedError, report_closed_output, say, write_all
+from control.console.output.streams import OutputClosedError, report_closed_output, say, write_to_stream
 from control.language import grammar
 from control.language.examples import script_path
 from control.settings import ENGINE, Arguments
@@ -95,7 +95,7 @@ class _PrintAndExit(argparse.Action):
         if API_VARIABLE in os.environ:
             parser.exit(2, f"error: {self.option_strings[-1]} would only print a text, and start no cluster\n")
         try:
-            write_all(1, self._text().encode())
+            write_to_stream(1, self._text().encode())
         except OutputClosedError as error:
             sys.exit(report_closed_output(error))
         sys.exit(0)

@@ -25,7 +25,7 @@ from base.system.text import from_text, to_text
 from control.cluster import Cluster
 from control.console.output.snapshots import SnapshotTracker
 from control.console.output.status import count_missing
-from control.console.output.streams import OutputClosedError, write_all
+from control.console.output.streams import OutputClosedError, write_to_stream
 from control.console.output.text_output import TrackedOutput
 from control.console.output.versions import versions_to_json
 from control.language.grammar import QUERIES, Inspection, UncertainPutError, data_field_names
@@ -195,7 +195,7 @@ class JsonOutput(TrackedOutput):
     def _write(self) -> None:
         if self._lines:
             data, self._lines = "".join(self._lines).encode("ascii"), []
-            write_all(1, data)
+            write_to_stream(1, data)
 
 
 def _store(store: Store) -> dict[str, Any]:

@@ -44,10 +44,10 @@ def say(text: str, style: Callable[[str], str] = str) -> None:
     """Write one line to stderr, with control characters escaped. Write errors are ignored."""
     line = "".join(f"\\x{ord(c):02x}" if c < " " or "\x7f" <= c <= "\x9f" else c for c in text)
     with suppress(OutputClosedError):
-        write_all(2, (style(line) + "\n").encode("utf-8", "surrogateescape"))
+        write_to_stream(2, (style(line) + "\n").encode("utf-8", "surrogateescape"))
 
 
-def write_all(fd: int, data: bytes) -> None:
+def write_to_stream(fd: int, data: bytes) -> None:
     """Write all of *data*, even to a non-blocking descriptor. Raises OutputClosedError."""
     if _progress is not None and data:
         _progress.hide()

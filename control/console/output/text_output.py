@@ -13,7 +13,7 @@ from base.system.display import visible
 from base.system.text import is_blank_or_comment, stripped
 from control.cluster import Cluster
 from control.console.output import terminal
-from control.console.output.streams import say, write_all
+from control.console.output.streams import say, write_to_stream
 from control.language.grammar import Inspection, UncertainPutError, leading_command
 from control.language.script_reader import ScriptStep
 
@@ -79,7 +79,7 @@ class TextOutput:
 
     def flush(self) -> None:
         """Print the buffered answers."""
-        write_all(1, self._take_printed())
+        write_to_stream(1, self._take_printed())
 
     def _take_printed(self) -> bytes:
         """Empty the buffer, record its contents in the trace, and return them."""
@@ -200,9 +200,9 @@ class PromptOutput(TrackedOutput):
         text = self._take_printed()
         if os.isatty(1):
             for chunk in self._until_interrupted([text.decode("utf-8", "backslashreplace")]):
-                write_all(1, visible(chunk).encode())  # a stored value must not be able to control the terminal
+                write_to_stream(1, visible(chunk).encode())  # a stored value must not be able to control the terminal
         else:
-            write_all(1, text)
+            write_to_stream(1, text)
         if self._unexplained is not None:
             (where, command, outcome), self._unexplained = self._unexplained, None
             reasons = self.tracker.why(command, where) if outcome is None else self._explain_answer()

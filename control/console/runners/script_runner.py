@@ -15,7 +15,7 @@ from base.formats.messages import Done
 from base.system.text import first_invisible, is_blank_or_comment
 from control.batches.draft import CONNECTION_COMMANDS, BatchDraft
 from control.console.output.progress import ProgressBar, progress_bar_for
-from control.console.output.streams import hidden_when_writing, write_all
+from control.console.output.streams import hidden_when_writing, write_to_stream
 from control.console.output.text_output import line_formatter
 from control.console.runners.command_runner import CommandRunner
 from control.console.runners.gossip_hold import GossipHold
@@ -109,7 +109,7 @@ class ScriptRunner:
             runner.flush()
 
     def _echo(self, line: bytes) -> None:
-        write_all(1, self._format_line(line))
+        write_to_stream(1, self._format_line(line))
 
     def _run_to_end(self, script: Script, progress: ProgressBar | None) -> None:
         pending: PendingBatch | None = None
