@@ -75,3 +75,16 @@ def test_limit_is_exact_whatever_strings_contain(
 )
 def test_many_brackets_are_not_nesting(text: str) -> None:
     check_nesting(text)
+
+
+@pytest.mark.parametrize("level", ["[", '{"a": ', "[0, ", '["], ", ', '["], [", ', '["]", ', '["}", '])
+def test_counting_brackets_lets_no_deep_text_pass(level: str) -> None:
+    """Each text only opens levels, and looks a little like a flat list of lists."""
+    check_nesting(level * MAX_NESTING)
+    with pytest.raises(NestingError):
+        check_nesting(level * (MAX_NESTING + 1))
+
+
+def test_list_of_pairs_is_not_scanned() -> None:
+    """A history has such lists, as long as the store. This syntax would refuse any long text that it scans."""
+    check_nesting(json.dumps([["key", "value"]] * 500), re.compile("(?P<open>.)"))
