@@ -14,7 +14,8 @@ from base.formats.limits import (
     SHORTEST_TIMEOUT_SECONDS,
     STABILIZE_TIMEOUT_SECONDS,
 )
-from control.console.output.streams import OutputClosedError, report_closed_output, say, write_all
+from base.system.user_errors import ArgumentParser
+from control.console.output.streams import OutputClosedError, report_closed_output, say, write_to_stream
 from control.language import grammar
 from control.language.examples import script_path
 from control.settings import ENGINE, Arguments
@@ -94,7 +95,7 @@ class _PrintAndExit(argparse.Action):
         if API_VARIABLE in os.environ:
             parser.exit(2, f"error: {self.option_strings[-1]} would only print a text, and start no cluster\n")
         try:
-            write_all(1, self._text().encode())
+            write_to_stream(1, self._text().encode())
         except OutputClosedError as error:
             sys.exit(report_closed_output(error))
         sys.exit(0)
@@ -158,7 +159,7 @@ def _check_engine(parser: argparse.ArgumentParser, arguments: Arguments) -> None
 
 
 def _parser(version: str) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
+    parser = ArgumentParser(
         prog=os.environ.get(COMMAND_VARIABLE),  # by default, the name of the file that was started
         description="Daadkvs, an eventually consistent, distributed key-value store.\n"
         "Reads commands, one per line, from the given files or from standard input;\n"

@@ -71,7 +71,7 @@ def with_edits(record: ClassRecord, csv: Path, time: int) -> ClassRecord:
 
 
 def _refusal(csv: Path, complaints: Sequence[str]) -> OutputError:
-    return OutputError("\n".join(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
+    return OutputError(*(f"{os.path.relpath(csv)}: {complaint}" for complaint in complaints))
 
 
 def _compare(table: Table, written: Sequence[WrittenRow], time: int) -> _Edits:
