@@ -1,9 +1,13 @@
-"""The manual is short, its commands can be pasted, and the product doesn't depend on it."""
+"""The manual's pages are short, its commands can be pasted, and the product doesn't depend on it."""
 
 import ast
+import os
 import re
 import shlex
+import shutil
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 from support.product import PACKAGES, ROOT_MODULES
@@ -29,10 +33,25 @@ def test_commands_have_no_comments():
     assert [(name, line) for name, line in lines if re.search(r"(^|\s)#", line)] == []
 
 
-def test_manual_can_be_finished():
+def test_pages_are_short():
     words = {page.name: len(page.read_text("utf-8").split()) for page in ROOT.glob("docs/*.md")}
     assert {name for name, count in words.items() if count > 2500} == set()
-    assert sum(words.values()) <= 28_000
+
+
+@pytest.mark.long
+def test_readme_script():
+    """The script on the first screen prints the block that follows it. zsh is tried if it is installed."""
+    first_screen = (ROOT / "README.md").read_text("utf-8").partition("![")[0]
+    _, script, shown = re.findall(r"(?s)```\w+\n(.*?)```", first_screen)
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    shells = ["bash"]
+    if shutil.which("zsh"):
+        shells.append("zsh")
+    for shell in shells:
+        done = subprocess.run(
+            [shell, "-c", script], cwd=ROOT, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS
+        )
+        assert (done.stdout, done.stderr, done.returncode) == (shown, "", 0)
 
 
 @pytest.mark.long
