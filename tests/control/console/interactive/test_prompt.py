@@ -180,9 +180,10 @@ def test_internal_error_does_not_end_the_session(capfd: pytest.CaptureFixture[st
 
 @pytest.mark.long
 def test_readme_session(tmp_path: Path) -> None:
-    session = (ROOT / "README.md").read_text("utf-8").partition("## A first session\n")[2].partition("\n## ")[0]
+    readme = (ROOT / "README.md").read_text("utf-8")
+    session = readme.partition("## A first session\n")[2].partition("\n## ")[0]
     (options,) = re.findall(r"`python3 master\.py(.*?)`", session)
-    (commands,) = re.findall(r"```text\n(.*?)```", session, re.S)
+    (commands,) = re.findall(r"echo '\n(.*?get .*?\n)", readme, re.S)
     with Terminal(tmp_path, *options.split()) as terminal:
         terminal.until_prompt()
         terminal.type(paste(commands))
