@@ -72,14 +72,15 @@ from tools.grading.judging.suite import (
     read_suite,
     write_template,
 )
+from tools.grading.record.attention import AttentionList
+from tools.grading.record.grading_run import GradingRun, check_csv_place
+from tools.grading.record.marksheet import Marksheet, errors_of
+from tools.grading.record.outputs import GradeOutputs, is_file_path
+from tools.grading.record.record import stamp_of
+from tools.grading.record.record_file import locked
+from tools.grading.record.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook, check_is_not_upload
-from tools.grading.results.grading_run import GradingRun, check_csv_place
-from tools.grading.results.marksheet import AttentionList, Marksheet, errors_of
-from tools.grading.results.outputs import GradeOutputs, is_file_path
-from tools.grading.results.record import stamp_of
-from tools.grading.results.record_file import locked
-from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.reporters import FORMATS, text
 from tools.grading.results.scoring import SubmissionResult, total_points
 from tools.grading.running import folders

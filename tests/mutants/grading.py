@@ -9,7 +9,7 @@ MUTANTS = [
         "is_disputed = len({claim.owner for claim in rivals}) > 1",
         "is_disputed = False",
         fails(
-            "tools/grading/results/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle teams]",
+            "tools/grading/record/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle teams]",
             'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
         ),
     ),
@@ -35,11 +35,11 @@ MUTANTS = [
     ),
     Mutant(
         "work that is missing from a download gets a zero",
-        "tools/grading/results/marksheet.py",
+        "tools/grading/record/marksheet.py",
         "if _may_have_work(student):",
         "if False:",
         fails(
-            "tools/grading/results/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle]",
+            "tools/grading/record/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle]",
             'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
         ),
     ),
@@ -49,7 +49,7 @@ MUTANTS = [
         " * self.maximum / self._points",
         "",
         fails(
-            "tools/grading/results/test_marksheet.py::test_no_cell_is_guessed[certain-Canvas]",
+            "tools/grading/record/test_marksheet.py::test_no_cell_is_guessed[certain-Canvas]",
             'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
         ),
     ),
@@ -68,7 +68,7 @@ MUTANTS = [
         "if has_answers and verdict.answers_correct",
         "if has_answers",
         fails(
-            "tools/grading/results/test_attention.py::test_zero_for_correct_answers[no exit-settings0]",
+            "tools/grading/results/test_doubts.py::test_zero_for_correct_answers[no exit-settings0]",
             "assert assess(wrong, **settings)[1] == []",
         ),
     ),

@@ -37,7 +37,7 @@ from support.grades import grade
 from daadkvs import Run
 from scripts.dev import driver
 from scripts.dev.driver import ROOT
-from tools.grading.results.record import ClassRecord
+from tools.grading.record.record import ClassRecord
 
 HERE = Path(__file__).resolve().parent
 

@@ -21,8 +21,8 @@ from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support import forking
 from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.submissions import Submission
-from tools.grading.results.latest import named
-from tools.grading.results.recorded_submission import RecordedSubmission
+from tools.grading.record.latest import named
+from tools.grading.record.recorded_submission import RecordedSubmission
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 CORRECT = 'print("a:b")\n'

@@ -20,13 +20,14 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
+from tools.grading.record.attention import AttentionList
+from tools.grading.record.grading_run import GradingRun
+from tools.grading.record.marksheet import Marksheet
+from tools.grading.record.outputs import GradeOutputs
+from tools.grading.record.record import stamp_of
+from tools.grading.record.record_file import locked
+from tools.grading.record.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.gradebook import Gradebook, check_is_not_upload
-from tools.grading.results.grading_run import GradingRun
-from tools.grading.results.marksheet import AttentionList, Marksheet
-from tools.grading.results.outputs import GradeOutputs
-from tools.grading.results.record import stamp_of
-from tools.grading.results.record_file import locked
-from tools.grading.results.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.scoring import CaseResult, SubmissionResult, result_of
 from tools.grading.running.program import RunResult
 

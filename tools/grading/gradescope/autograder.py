@@ -26,9 +26,9 @@ from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.results.attention import concerns
+from tools.grading.record.typed_json import from_json
+from tools.grading.results.doubts import concerns
 from tools.grading.results.reporters import failure_details, limits_of_reruns, summary
-from tools.grading.results.typed_json import from_json
 from tools.grading.running.grader_failures import diagnose
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers

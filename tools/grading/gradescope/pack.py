@@ -16,7 +16,7 @@ from base.environment import ROOT
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.results.typed_json import to_json
+from tools.grading.record.typed_json import to_json
 from tools.grading.running.program import Limits
 
 _MODULES = (

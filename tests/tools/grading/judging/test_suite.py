@@ -12,7 +12,7 @@ from scripts.dev.driver import ROOT
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import MAX_LINES, SuiteError, read_suite, write_template
-from tools.grading.results.typed_json import from_json, to_json
+from tools.grading.record.typed_json import from_json, to_json
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k first\nput 5 k last\nget 5 k\n"
 

@@ -13,10 +13,10 @@ from support.cases import case
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.record.typed_json import from_json, to_json
 from tools.grading.results import reporters
 from tools.grading.results.feedback import failure_page, render_pages
 from tools.grading.results.scoring import CaseResult, SubmissionResult
-from tools.grading.results.typed_json import from_json, to_json
 
 SHORT = b"joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a"
 LONG = b"joinServer 0\njoinClient 5 0" + b"\nget 5 a" * 59

@@ -1,40 +1,45 @@
-"""Rounding costs nobody a mark."""
+"""From marks to scores."""
 
-from pathlib import Path
+from dataclasses import MISSING, fields
 
 import pytest
-from support.grades import SCRIPT, grade, hand_in, marks
+from support.cases import case
 
-pytestmark = pytest.mark.long
-
-MASTER = "--master=echo a:b"
-
-
-@pytest.mark.parametrize("points", [33.33333, 66.66667])
-def test_passing_every_test_earns_the_total(tmp_path: Path, points: float) -> None:
-    tests = hand_in(tmp_path / "tests", {f"{name}.txt": f"#: points = {points}\n{SCRIPT}" for name in "abc"})
-    (result,) = marks(tests, MASTER).values()
-    assert result["score"] == result["max_score"]
-    assert [test["score"] for test in result["tests"]] == 3 * [points]  # Gradescope adds these up
-    assert grade(tests, MASTER, "--fail-under=100").returncode == 0
+from tools.grading.judging.marking import Mark
+from tools.grading.results.scoring import CaseResult, SubmissionResult, combine_runs
+from tools.grading.running.program import RunResult
 
 
-def test_mark_at_the_threshold_is_not_under_it(tmp_path: Path) -> None:
-    """In floating point, 100 * 0.58 is less than 58."""
-    files = {"a.txt": f"#: points = 0.58\n{SCRIPT}", "b.txt": f"#: points = 0.42\n{SCRIPT.replace('a b', 'a c')}"}
-    tests = hand_in(tmp_path / "tests", files)
-    assert [grade(tests, MASTER, f"--fail-under={percent}").returncode for percent in (58, 58.001)] == [0, 1]
+def result(gained: int, total: int, **settings: object) -> CaseResult:
+    return CaseResult(case(**settings), 1, (Mark(gained == total, gained, total),), 0)
+
+
+def test_score_of_a_test() -> None:
+    scores = [result(1, 3).score, result(1, 3, credit="script").score, result(1, 1, points=0.123456).score]
+    assert scores == [0.3333, 0, 0.123456]
 
 
 @pytest.mark.parametrize(
-    ("gets", "score", "passing", "failing"),
-    [(3, 1.9999, 50, 50.0001), (6, 1.5001, 37.5025, 37.5026)],
-    ids=["thirds are rounded down", "sixths are rounded up"],
+    ("submission", "reached", "missed"),
+    [
+        (SubmissionResult("rounded down", (result(1, 3),)), 33.333, 33.334),
+        (SubmissionResult("rounded up", (result(2, 3),)), 66.67, 66.671),
+        (SubmissionResult("by hand", (result(1, 1),), hand_mark=0.5), 50, 51),
+        (SubmissionResult("only by hand", (), possible=1, hand_mark=0.5), 50, 51),
+        (SubmissionResult("empty", (), possible=1, is_empty=True), 0, 1),
+    ],
+    ids=lambda value: getattr(value, "name", ""),
 )
-def test_exact_or_reported_score_reaches_the_threshold(
-    tmp_path: Path, gets: int, score: float, passing: float, failing: float
-) -> None:
-    partly_answered = SCRIPT + f"{SCRIPT.splitlines()[-1]}\n" * (gets - 1)
-    tests = hand_in(tmp_path / "tests", {f"{name}.txt": partly_answered for name in "abc"} | {"d.txt": SCRIPT})
-    assert [result["score"] for result in marks(tests, MASTER).values()] == [score]
-    assert [grade(tests, MASTER, f"--fail-under={percent}").returncode for percent in (passing, failing)] == [0, 1]
+def test_threshold(submission: SubmissionResult, reached: float, missed: float) -> None:
+    assert submission.has_mark and submission.reaches(reached) and not submission.reaches(missed)
+
+
+def test_combining_runs_loses_no_field() -> None:
+    """No field has its default here, so a new one fails this test until it is set, and `combine_runs` keeps it."""
+    failed = Mark(False, 0, 1)
+    run = CaseResult(case(), 2, (failed,), 0.5, False, {failed: RunResult(b"", b"", "ended")})
+    for field in fields(CaseResult):
+        default = field.default if field.default_factory is MISSING else field.default_factory()
+        assert getattr(run, field.name) != default
+    assert combine_runs(run.case, 2, [run]) == run
+    assert combine_runs(run.case, 2, [run, result(1, 1)]).has_answers

@@ -16,13 +16,13 @@ from base.system.output_file import is_stream, write_file
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
 from tools.grading.intake.roster import normalise
-from tools.grading.results.csv_edits import read_marks_table
+from tools.grading.record.csv_edits import read_marks_table
+from tools.grading.record.marksheet import Marksheet
+from tools.grading.record.record import ClassRecord, SuiteStamp, WrittenFile
+from tools.grading.record.record_file import has_content, record_path, save_record
+from tools.grading.record.stamps import Stamp, read_stamp, stamped
 from tools.grading.results.feedback import render_pages
-from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.record import ClassRecord, SuiteStamp, WrittenFile
-from tools.grading.results.record_file import has_content, record_path, save_record
 from tools.grading.results.reporters import made_unique, render
-from tools.grading.results.stamps import Stamp, read_stamp, stamped
 
 
 @dataclass(frozen=True)

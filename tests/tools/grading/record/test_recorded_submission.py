@@ -18,7 +18,7 @@ from support.record_runs import SCRIPT
 from control.own_outputs import write_own
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.marking import Mark
-from tools.grading.results.recorded_submission import digest_of, result_to_record
+from tools.grading.record.recorded_submission import digest_of, result_to_record
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 
 

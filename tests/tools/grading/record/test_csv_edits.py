@@ -18,7 +18,7 @@ from support.course import (
 )
 
 from tools.grading.intake.roster import Table
-from tools.grading.results.csv_edits import _positions
+from tools.grading.record.csv_edits import _positions
 
 
 @pytest.mark.parametrize(

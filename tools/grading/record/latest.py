@@ -7,7 +7,7 @@ from tools.grading.intake.downloads import names_of
 from tools.grading.intake.owners import match_students
 from tools.grading.intake.roster import Roster
 from tools.grading.intake.submissions import Submission
-from tools.grading.results.recorded_submission import RecordedSubmission
+from tools.grading.record.recorded_submission import RecordedSubmission
 
 
 def named(works: Sequence[RecordedSubmission]) -> list[Submission]:

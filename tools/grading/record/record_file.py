@@ -15,8 +15,8 @@ from typing import Any
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
-from tools.grading.results.record import ClassRecord
-from tools.grading.results.typed_json import from_json, to_json
+from tools.grading.record.record import ClassRecord
+from tools.grading.record.typed_json import from_json, to_json
 
 VERSION = 3
 """Version 2, of release 0.10.0, only lacks `ClassRecord.id` and `RecordedSubmission.changed`."""

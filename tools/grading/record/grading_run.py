@@ -12,14 +12,14 @@ from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.roster import Roster
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
-from tools.grading.results.csv_edits import with_edits
+from tools.grading.record.csv_edits import with_edits
+from tools.grading.record.marksheet import Marksheet
+from tools.grading.record.outputs import GradeOutputs, attempt
+from tools.grading.record.record import ClassRecord
+from tools.grading.record.record_file import START_AFRESH, damaged, has_content, read_record, record_path
+from tools.grading.record.record_version_1 import Migration, copies_of
+from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.marksheet import Marksheet
-from tools.grading.results.outputs import GradeOutputs, attempt
-from tools.grading.results.record import ClassRecord
-from tools.grading.results.record_file import START_AFRESH, damaged, has_content, read_record, record_path
-from tools.grading.results.record_version_1 import Migration, copies_of
-from tools.grading.results.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 
 
 def check_csv_place(csv: Path, folders: Collection[Path]) -> None:

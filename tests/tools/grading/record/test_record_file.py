@@ -31,9 +31,9 @@ from support.course import (
 from support.record_runs import SCRIPT, by_title
 
 from control.own_outputs import write_own
-from tools.grading.results.record import stamp_of
-from tools.grading.results.record_file import locked
-from tools.grading.results.typed_json import from_json, to_json
+from tools.grading.record.record import stamp_of
+from tools.grading.record.record_file import locked
+from tools.grading.record.typed_json import from_json, to_json
 
 
 @pytest.mark.parametrize("form", ["json", "feedback", "gradebook"])

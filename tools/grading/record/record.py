@@ -28,8 +28,8 @@ from tools.grading.intake.downloads import names_of
 from tools.grading.intake.platforms import Platform
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
+from tools.grading.record.recorded_submission import RecordedSubmission, in_doubt
 from tools.grading.results.gradebook import EnteredGrade
-from tools.grading.results.recorded_submission import RecordedSubmission, in_doubt
 
 OUTDATED = in_doubt("the tests have changed since it was graded, so grade it again")
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from tools.grading.intake.roster import Student
-from tools.grading.results.record import ClassRecord, HandMark, RowKey
+from tools.grading.record.record import ClassRecord, HandMark, RowKey
 
 _BY_ID = "student with the id "
 

@@ -14,10 +14,11 @@ from support.record_runs import by_title
 from tools.grading.intake.downloads import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
+from tools.grading.record.attention import AttentionList
+from tools.grading.record.marksheet import Marksheet
+from tools.grading.record.record import ClassRecord, stamp_of
+from tools.grading.record.recorded_submission import RecordedResult, RecordedRuns, RecordedSubmission
 from tools.grading.results.gradebook import Gradebook
-from tools.grading.results.marksheet import AttentionList, Marksheet
-from tools.grading.results.record import ClassRecord, stamp_of
-from tools.grading.results.recorded_submission import RecordedResult, RecordedRuns, RecordedSubmission
 
 PEOPLE = {  # with their spelling in a Canvas download
     "Ann Lee": "annlee",

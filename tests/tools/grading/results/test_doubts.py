@@ -1,4 +1,4 @@
-"""What the teacher is told about marks that may mislead."""
+"""Which results are doubted: the concerns that the teacher is told, and those that withhold a mark."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -11,7 +11,7 @@ from tools.grading.execution.grader import has_answers
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import RERUN, Mark, mark
 from tools.grading.judging.suite import read_suite
-from tools.grading.results.attention import concerns, doubt
+from tools.grading.results.doubts import concerns, doubt
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.program import RunResult
 

@@ -16,10 +16,10 @@ from base.system.files import exists
 from base.system.nesting import load_json
 from control.output_paths import OutputError
 from control.own_outputs import users_files, write_own
-from tools.grading.results.outputs import GradeOutputs, is_left
-from tools.grading.results.record import ClassRecord
-from tools.grading.results.record_file import has_content, record_path
-from tools.grading.results.stamps import Stamp, read_stamp, stamped
+from tools.grading.record.outputs import GradeOutputs, is_left
+from tools.grading.record.record import ClassRecord
+from tools.grading.record.record_file import has_content, record_path
+from tools.grading.record.stamps import Stamp, read_stamp, stamped
 
 type _Json = dict[str, Any]
 

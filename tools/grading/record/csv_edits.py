@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from control.output_paths import OutputError
 from tools.grading.intake.roster import RosterError, Table, read_table
-from tools.grading.results.record import ClassRecord, HandMark, WrittenRow
-from tools.grading.results.record_file import START_AFRESH
+from tools.grading.record.record import ClassRecord, HandMark, WrittenRow
+from tools.grading.record.record_file import START_AFRESH
 
 _TITLE, _SCORE = 0, 1
 """Columns of the file as it is written."""

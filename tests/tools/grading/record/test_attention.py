@@ -23,7 +23,7 @@ from support.grades import hand_in
 from support.record_runs import SCRIPT, by_title
 
 from tools.grading.intake.submissions import Fault
-from tools.grading.results.marksheet import errors_of
+from tools.grading.record.marksheet import errors_of
 from tools.grading.running.grader_failures import BUG
 
 

@@ -16,7 +16,7 @@ import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in, require_namespaces
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
-from tools.grading.results.record_file import locked
+from tools.grading.record.record_file import locked
 
 pytestmark = pytest.mark.long
 

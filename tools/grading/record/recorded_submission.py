@@ -18,7 +18,7 @@ from tools.grading.intake.downloads import SubmissionSource
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
-from tools.grading.results.attention import NO_ANSWER, concerns, doubt
+from tools.grading.results.doubts import NO_ANSWER, concerns, doubt
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 from tools.grading.running import folders
 

@@ -1,0 +1,15 @@
+"""The record of a class's marks, which carries results and hand marks from one run of `grade` to the next.
+
+Every output is made from the record. Start reading at grading_run, which takes one run through the other modules.
+
+record, recorded_submission  what is recorded about a class, and about one submission
+record_file, typed_json      store that beside the CSV file
+record_version_1             migrates the records of release 0.9.0
+csv_edits, hand_marks        read the teacher's scores from the CSV file, and find their rows
+latest, marksheet            name and match the recorded work, and give each student a row
+attention                    the list of what the teacher should check
+outputs, stamps              write the results, unless that would destroy something
+
+May import: base/, control/, tools/grading/intake/, tools/grading/judging/, tools/grading/results/,
+tools/grading/running/.
+"""
