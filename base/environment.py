@@ -30,8 +30,8 @@ OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", 
 PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
 """The packages that an installation brings."""
 
-_OLDEST_VERSIONS = {"rpyc": (6, 0), "msgpack": (1, 1)}
-"""The lower bounds in pyproject.toml. Older versions can be imported, but are untested or fail in use."""
+_OLDEST_VERSIONS = {"rpyc": (6, 0), "msgpack": (1, 0)}
+"""Older versions can be imported, but fail in use."""
 
 _EXTRAS = (
     "chardet",

@@ -182,9 +182,9 @@ def run_with_version(package: str, version: object, program: str, *options: str)
     ("package", "version", "command", "problem"),
     [
         ("rpyc", "5.3.1", "master.py", "rpyc 6.0 or later, not 5.3.1"),
-        ("msgpack", (1, 0, 8), "master.py", "msgpack 1.1 or later, not 1.0.8"),
-        ("msgpack", (0, 6, 2), "scripts/report.py nowhere", "msgpack 1.1 or later, not 0.6.2"),
-        ("msgpack", (0, 6, 2), "scripts/simulate.py --seed 0", "msgpack 1.1 or later, not 0.6.2"),
+        ("msgpack", (0, 6, 2), "master.py", "msgpack 1.0 or later, not 0.6.2"),
+        ("msgpack", (0, 6, 2), "scripts/report.py nowhere", "msgpack 1.0 or later, not 0.6.2"),
+        ("msgpack", (0, 6, 2), "scripts/simulate.py --seed 0", "msgpack 1.0 or later, not 0.6.2"),
     ],
 )
 def test_old_package_is_named(package: str, version: tuple[int, ...], command: str, problem: str) -> None:
@@ -194,7 +194,7 @@ def test_old_package_is_named(package: str, version: tuple[int, ...], command: s
     assert message.startswith(f"error: Daadkvs needs {problem} (in /") and "run `make`" in message
 
 
-@pytest.mark.parametrize(("package", "version"), [("rpyc", "6.0.0"), ("rpyc", "10.0rc1"), ("msgpack", (1, 1, 0))])
+@pytest.mark.parametrize(("package", "version"), [("rpyc", "6.0.0"), ("rpyc", "10.0rc1"), ("msgpack", (1, 0, 0))])
 def test_usable_package_is_accepted(package: str, version: object) -> None:
     done = run_with_version(package, version, "master.py")
     assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
