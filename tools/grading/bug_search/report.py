@@ -118,7 +118,7 @@ class SearchReport:
         try:
             yield
         except OSError as error:
-            self.save_error = f"{folder}: {error.strerror}"
+            self.save_error = f"{error.filename or folder}: {error.strerror}"
 
 
 def show_progress(share: float, activity: str) -> None:

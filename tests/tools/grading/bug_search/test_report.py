@@ -68,6 +68,13 @@ def test_failures_that_cannot_be_saved(tmp_path: Path, capsys: pytest.CaptureFix
     assert report.save_error == f"{tmp_path}/file/folder: Not a directory"
 
 
+def test_save_error_names_the_file_at_fault(tmp_path: Path) -> None:
+    name = "x" * 248  # The script's name fits, but that of its log doesn't.
+    report = SearchReport(tmp_path, "replay")
+    report.add_failure(finding(RunResult(b"noise\n", b"", "ended", -9), name=name), "test")
+    assert report.save_error == f"{tmp_path}/{name}.stdout.log: File name too long"
+
+
 def test_replayed_script_is_not_saved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     SearchReport(tmp_path, "replay").add_failure(finding(), "script")
     assert capsys.readouterr().out.startswith("Crash in a\n") and not any(tmp_path.iterdir())
