@@ -34,7 +34,7 @@ from pathlib import Path
 
 from base.system.display import counted, printable
 from base.system.process_table import HAS_PROC
-from base.system.user_errors import one_line
+from base.system.user_errors import escape_message
 from control.console import signals
 from control.output_paths import OutputError, can_write, check_outputs
 from control.own_outputs import users_files
@@ -332,7 +332,7 @@ def _print_closing_notes(
         lines += _describe_upload(options, suite, gradebook)
     if not (quiet and options.no_namespaces):
         lines += notes
-    lines = [one_line(line) for line in lines]
+    lines = [escape_message(line) for line in lines]
     if attention := [*doubts, *map(describe_unused_output, suite.unused_outputs)]:
         lines += ["Needs your attention:", *(f"  {printable(line, sys.maxsize)}" for line in attention)]
     for line in lines:

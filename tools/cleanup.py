@@ -32,7 +32,7 @@ from base.processes import run_directory
 from base.processes.run_directory import Agent, Owner, Process
 from base.system import process_table
 from base.system.deadline import Deadline
-from base.system.user_errors import one_line
+from base.system.user_errors import escape_message
 from tools.cli.shared import print_messages
 
 MASTER = Path(ROOT, "master.py")
@@ -48,7 +48,7 @@ KILL_TIMEOUT_SECONDS = 10.0
 def _write_line(text: str) -> None:
     """Write text to stdout as one line, escaping the control characters that a file name may contain."""
     with suppress(OSError):  # the cleanup continues even if nobody reads its output
-        os.write(1, f"{one_line(text)}\n".encode())
+        os.write(1, f"{escape_message(text)}\n".encode())
 
 
 class _OpenDirectory(NamedTuple):

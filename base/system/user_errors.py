@@ -11,7 +11,7 @@ from base.system.display import printable
 MAX_MESSAGE_LENGTH = 1000
 
 
-def one_line(message: str) -> str:
+def escape_message(message: str) -> str:
     """Escape a message's newlines and other control characters, and shorten it to `MAX_MESSAGE_LENGTH`."""
     return printable(message, MAX_MESSAGE_LENGTH)
 
@@ -27,4 +27,4 @@ class ArgumentParser(argparse.ArgumentParser):
     """A parser whose error messages are escaped. Some of argparse's own quote the arguments as they are."""
 
     def error(self, message: str) -> NoReturn:
-        super().error(one_line(message))
+        super().error(escape_message(message))

@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from base.environment import IS_CHECKOUT, ROOT
 from base.system.foreground import is_in_foreground
-from base.system.user_errors import ArgumentParser, one_line
+from base.system.user_errors import ArgumentParser, escape_message
 
 _WITHOUT_MAKE = "python3 -m daadkvs"
 
@@ -115,7 +115,7 @@ def output_gone(error: OSError) -> int:
 def print_messages(severity: str, messages: Iterable[str]) -> None:
     """Print each message as one line on stderr, escaped and shortened, after a *severity* such as "warning"."""
     for message in messages:
-        print(f"{severity}: {one_line(message)}", file=sys.stderr)
+        print(f"{severity}: {escape_message(message)}", file=sys.stderr)
 
 
 def fail(*messages: str) -> int:
@@ -192,7 +192,7 @@ def open_in_browser(address: str, name: str) -> None:
     try:
         webbrowser.get()
     except webbrowser.Error:
-        print(one_line(f"{name} can't be opened here: there is no browser"), file=sys.stderr)
+        print(escape_message(f"{name} can't be opened here: there is no browser"), file=sys.stderr)
         return
     nowhere = subprocess.DEVNULL
     command = [sys.executable, "-I", "-c", _OPEN, address]
