@@ -73,11 +73,12 @@ from tools.grading.judging.suite import (
     write_template,
 )
 from tools.grading.record.attention import AttentionList
-from tools.grading.record.grading_run import GradingRun, check_csv_place
+from tools.grading.record.grading_run import GradingRun
 from tools.grading.record.marksheet import Marksheet, errors_of
 from tools.grading.record.outputs import GradeOutputs, is_file_path
 from tools.grading.record.record import stamp_of
-from tools.grading.record.record_file import locked
+from tools.grading.record.record_file import check_csv_place, locked
+from tools.grading.record.record_version_1 import copies_of
 from tools.grading.record.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.explain import explain
 from tools.grading.results.gradebook import Gradebook, check_is_not_upload
@@ -151,7 +152,7 @@ def _run(options: argparse.Namespace) -> int:
     outputs = GradeOutputs(files, options.feedback, stamp, options.is_class, suite.problems)
     if not outputs.csv:
         return _grade_and_write(options, suite, outputs)
-    check_csv_place(outputs.csv, [options.tests, *options.submissions])
+    check_csv_place(outputs.csv, [options.tests, *options.submissions], copies_of([outputs.csv]))
     waiting = [f"{options.csv}: waiting for another run that writes to it"]
     with locked(outputs.csv, lambda: print_messages("note", waiting)):
         return _grade_and_write(options, suite, outputs)

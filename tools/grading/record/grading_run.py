@@ -16,22 +16,17 @@ from tools.grading.record.csv_edits import with_edits
 from tools.grading.record.marksheet import Marksheet
 from tools.grading.record.outputs import GradeOutputs, attempt
 from tools.grading.record.record import ClassRecord
-from tools.grading.record.record_file import START_AFRESH, damaged, has_content, read_record, record_path
+from tools.grading.record.record_file import (
+    START_AFRESH,
+    check_csv_place,
+    check_suite,
+    has_content,
+    read_record,
+    record_path,
+)
 from tools.grading.record.record_version_1 import Migration, copies_of
 from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 from tools.grading.results.gradebook import Gradebook
-
-
-def check_csv_place(csv: Path, folders: Collection[Path]) -> None:
-    """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get."""
-    for folder in folders:
-        if Path(os.path.realpath(folder)) not in csv.parents:
-            continue
-        cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
-        remedy = "put it elsewhere"
-        if records := copies_of([csv]):
-            remedy += f", and rename {os.path.relpath(records[0])} to {record_path(csv).name} beside it"
-        raise OutputError(f"{os.path.relpath(csv)}: {cause}; {remedy}")
 
 
 class GradingRun:
@@ -69,22 +64,9 @@ class GradingRun:
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
             if has_content(csv) or record.outputs:
-                self._check_suite(record, file)
+                check_suite(record, file, suite, len(self._cases))
                 return record
         return ClassRecord(suite, id=new_id)
-
-    def _check_suite(self, record: ClassRecord, file: Path) -> None:
-        """Raise OutputError unless the record in a *file* is about this run's tests, or an earlier version of them."""
-        recorded, suite = record.suite, self._outputs.suite
-        if recorded.digest == suite.digest:
-            if any(work.judged and len(work.judged.tests) != len(self._cases) for work in record.works):
-                raise damaged(file)
-        elif (recorded.folder, recorded.only) != (suite.folder, suite.only):
-            tests = os.path.relpath(recorded.folder)
-            if recorded.only:
-                tests += f" --only {' '.join(recorded.only)}"
-            cause = f"it has marks from another suite, {tests}"
-            raise OutputError(f"{os.path.relpath(file)}: {cause}; write to other paths")
 
     def sources(self) -> list[SubmissionSource]:
         """Return where the work of earlier runs was found, unless this run forgets it."""
@@ -121,7 +103,9 @@ class GradingRun:
     def check(self, sheet: Marksheet) -> None:
         """Raise OutputError if writing the planned sheet would destroy anything."""
         if self._outputs.csv:
-            check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
+            check_csv_place(
+                self._outputs.csv, [work.source.path for work in sheet.record.works], copies_of([self._outputs.csv])
+            )
         if refusals := self._refusals(sheet):
             raise OutputError(next(iter(refusals.values())))
         earlier = self._stored

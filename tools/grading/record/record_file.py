@@ -15,7 +15,7 @@ from typing import Any
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
-from tools.grading.record.record import ClassRecord
+from tools.grading.record.record import ClassRecord, SuiteStamp
 from tools.grading.record.typed_json import from_json, to_json
 
 VERSION = 3
@@ -32,6 +32,21 @@ def record_path(csv: Path) -> Path:
 def has_content(file: Path) -> bool:
     """Check for a regular file that isn't empty."""
     return os.path.isfile(file) and os.path.getsize(file) > 0
+
+
+def check_csv_place(csv: Path, folders: Collection[Path], other_records: Collection[Path] = ()) -> None:
+    """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get.
+
+    The error names the record to take along: the one beside the CSV file, or else the first of the *other_records*.
+    """
+    for folder in folders:
+        if Path(os.path.realpath(folder)) not in csv.parents:
+            continue
+        cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
+        remedy = "put it elsewhere"
+        if records := [*filter(has_content, [record_path(csv), *other_records])]:
+            remedy += f", and rename {os.path.relpath(records[0])} to {record_path(csv).name} beside it"
+        raise OutputError(f"{os.path.relpath(csv)}: {cause}; {remedy}")
 
 
 @contextmanager
@@ -92,6 +107,20 @@ def read_record(file: Path, tests: Path, given: Collection[Path], convert: Calla
 
     record = max(records, key=matches)
     return record.with_outputs(records[0].outputs)  # Each output may have moved with the record.
+
+
+def check_suite(record: ClassRecord, file: Path, suite: SuiteStamp, test_count: int) -> None:
+    """Raise OutputError unless the record in a *file* is about this *suite*, or an earlier version of it."""
+    recorded = record.suite
+    if recorded.digest == suite.digest:
+        if any(work.judged and len(work.judged.tests) != test_count for work in record.works):
+            raise damaged(file)
+    elif (recorded.folder, recorded.only) != (suite.folder, suite.only):
+        tests = os.path.relpath(recorded.folder)
+        if recorded.only:
+            tests += f" --only {' '.join(recorded.only)}"
+        cause = f"it has marks from another suite, {tests}"
+        raise OutputError(f"{os.path.relpath(file)}: {cause}; write to other paths")
 
 
 def damaged(file: Path) -> OutputError:
