@@ -17,7 +17,7 @@ from typing import NamedTuple
 from control.output_paths import OutputError
 from tools.grading.intake.roster import RosterError, Table, read_table
 from tools.grading.record.record import ClassRecord, HandMark, WrittenRow
-from tools.grading.record.record_file import START_AFRESH
+from tools.grading.record.record_file import START_AFRESH, record_path
 
 _TITLE, _SCORE = 0, 1
 """Columns of the file as it is written."""
@@ -54,6 +54,9 @@ def read_marks_table(path: Path) -> Table | None:
 
 def with_edits(record: ClassRecord, csv: Path, time: int) -> ClassRecord:
     """Add the hand marks in a CSV file to its record, for a run at this *time*. Raises OutputError."""
+    if not record.tables:
+        cause = f"it would be overwritten, and has no record of marks, {record_path(csv).name}, beside it"
+        raise _refusal(csv, [f"{cause}; put that there, or {START_AFRESH}"])
     table = read_marks_table(csv)
     if table is None:
         raise _refusal(csv, [f"it no longer has the columns submission and score. {_UNDO}"])

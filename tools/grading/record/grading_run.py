@@ -14,23 +14,19 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.record.csv_edits import with_edits
 from tools.grading.record.marksheet import Marksheet
-from tools.grading.record.outputs import GradeOutputs, attempt
-from tools.grading.record.record import ClassRecord
-from tools.grading.record.record_file import (
-    START_AFRESH,
-    check_csv_place,
-    check_suite,
-    has_content,
-    read_record,
-    record_path,
-)
-from tools.grading.record.record_version_1 import Migration, copies_of
+from tools.grading.record.outputs import GradeOutputs
+from tools.grading.record.record import ClassRecord, new_record_id
+from tools.grading.record.record_file import check_csv_place, check_suite, has_content, read_record, record_path
+from tools.grading.record.record_version_1 import copies_of, migrate
 from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 from tools.grading.results.gradebook import Gradebook
 
 
 class GradingRun:
-    """The steps of a run, in the order of these methods. Only `finish` changes a file. Hold the record's lock."""
+    """The steps of a run, in the order of these methods. Hold the record's lock.
+
+    Once the record is loaded, only `finish` changes a file.
+    """
 
     def __init__(
         self,
@@ -40,27 +36,30 @@ class GradingRun:
         submissions: Collection[Path],
         forget: Collection[str] = (),
     ) -> None:
-        """Read the record. Raises OutputError."""
+        """Migrate the record if it is old, and read it. Raises OutputError."""
         self._outputs, self._cases, self._roster = outputs, cases, roster
         self._given = {Path(os.path.abspath(path)) for path in submissions}
-        self._migration = Migration(outputs)
+        self._migration_errors = migrate(outputs, len(cases), self._given)
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
         self._forgotten = [work for name in forget if (work := self._stored.work_named(name))]
         self._forgotten_marks = [name for name in forget if not self._stored.work_named(name)]
         self._at_start = self._stored  # with the teacher's changes, once `plan` has read them
         self._result_paths = {*outputs.real_paths.values(), *(file.output for file in self._stored.outputs)}
+        # Old copies outlast the migration if there is no --csv, or they are another record's. They must stay hidden,
+        # and they show that their outputs were made from a record.
+        self._record_copies = {path: copies for path in self._result_paths if (copies := copies_of([path]))}
         self._works: list[RecordedSubmission] = []  # what this run was given
         self._due: list[int] = []  # their indexes, in the order in which they are graded
 
     def _load(self, csv: Path) -> ClassRecord:
-        """Read the record of the CSV file, or else the one that release 0.9.0 has left with another output.
+        """Read the record of the CSV file, or start a new one.
 
         A record counts while its CSV file or any other output is left, so deleting them all starts afresh.
         """
-        suite, new_id = self._outputs.suite, os.urandom(8).hex()
-        for file in filter(has_content, [record_path(csv), *self._migration.find_records(csv)]):
-            record = read_record(file, suite.folder, self._given, self._migration.convert)
+        file, suite, new_id = record_path(csv), self._outputs.suite, new_record_id()
+        if has_content(file):
+            record = read_record(file, suite.folder, self._given)
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
             if has_content(csv) or record.outputs:
@@ -74,7 +73,7 @@ class GradingRun:
 
     def private_paths(self) -> list[Path]:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
-        files = set(copies_of(self._result_paths))
+        files = {copy for copies in self._record_copies.values() for copy in copies}
         for path in self._result_paths:
             files.update([path, record_path(path)], path.glob("*.html"))
         earlier = {work.source.path for work in self._stored.works}
@@ -103,9 +102,7 @@ class GradingRun:
     def check(self, sheet: Marksheet) -> None:
         """Raise OutputError if writing the planned sheet would destroy anything."""
         if self._outputs.csv:
-            check_csv_place(
-                self._outputs.csv, [work.source.path for work in sheet.record.works], copies_of([self._outputs.csv])
-            )
+            check_csv_place(self._outputs.csv, [work.source.path for work in sheet.record.works])
         if refusals := self._refusals(sheet):
             raise OutputError(next(iter(refusals.values())))
         earlier = self._stored
@@ -140,12 +137,9 @@ class GradingRun:
         if gradebook and not is_upload_refused:
             gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
-        errors = attempt(self._migration.remove_leftovers)
-        errors += self._outputs.write_files(sheet, refusals, progress)
-        if csv and not errors:
-            errors = attempt(self._migration.complete, self._stored, csv)
+        errors = self._outputs.write_files(sheet, refusals, progress)
         refused = [line for refusal in refusals.values() for line in refusal.splitlines()]
-        return sheet, refused + errors
+        return sheet, self._migration_errors + refused + errors
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
@@ -155,16 +149,13 @@ class GradingRun:
         return digest_of(work.source.path, self._result_paths)
 
     def _refusals(self, sheet: Marksheet) -> dict[Path, str]:
-        return self._outputs.refusals(sheet, self._migration.recorded_outputs)
+        return self._outputs.refusals(sheet, self._record_copies)
 
     def _edited(self) -> ClassRecord:
         """Return the stored record with the teacher's changes to the CSV file. Raises OutputError."""
         csv = self._outputs.csv
         if not csv or not has_content(csv):
             return replace(self._stored, tables=())
-        if not self._stored.tables:
-            cause = f"it would be overwritten, and has no record of marks, {record_path(csv).name}, beside it"
-            raise OutputError(f"{os.path.relpath(csv)}: {cause}; put that there, or {START_AFRESH}")
         return with_edits(self._stored, csv, self._time)
 
     def _sheet(self, record: ClassRecord) -> Marksheet:

@@ -56,6 +56,11 @@ def stamp_of(folder: Path, only: Collection[str], cases: Sequence[Case]) -> Suit
     return SuiteStamp(folder.resolve(), tuple(sorted(only)), digest.hexdigest()[:16])
 
 
+def new_record_id() -> str:
+    """Return a random `ClassRecord.id`."""
+    return os.urandom(8).hex()
+
+
 class RowKey(NamedTuple):
     """What a row of the results is about."""
 

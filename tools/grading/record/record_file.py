@@ -80,26 +80,36 @@ def _lock(fd: int, on_wait: Callable[[], object]) -> None:
             fcntl.flock(fd, fcntl.LOCK_EX)
 
 
-def read_record(file: Path, tests: Path, given: Collection[Path], convert: Callable[[Any, Path], Any]) -> ClassRecord:
-    """Read a record, after *convert* has brought its JSON to version 2 or later. Raises OutputError.
+@contextmanager
+def reading(file: Path) -> Iterator[None]:
+    """Turn the errors of a block that reads a record into an OutputError that names the *file*."""
+    try:
+        yield
+    except OSError as error:
+        raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
+    except (ValueError, TypeError, LookupError, AttributeError) as error:
+        raise damaged(file) from error
+
+
+def read_record(file: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Read a record of version 2 or later, as `parse_record` describes. Raises OutputError."""
+    with reading(file):
+        return parse_record(load_json(file.read_bytes()), file, tests, given)
+
+
+def parse_record(data: Any, file: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Make a record of the JSON *data* in a *file*. Call this within `reading`.
 
     Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
     at the record's former folder instead. So both folders are tried. The better one is that from which more paths lead
     to this run's *tests*, and to the folders of the submissions that it was *given*.
     """
-    try:
-        data = load_json(file.read_bytes())
-        if data["version"] > VERSION:
-            raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
-        data = convert(data, file)
-        if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
-            raise ValueError
-        folders = dict.fromkeys([file.parent, Path(data["folder"])])
-        records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
-    except OSError as error:
-        raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
-    except (ValueError, TypeError, LookupError, AttributeError) as error:
-        raise damaged(file) from error
+    if data["version"] > VERSION:
+        raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
+    if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
+        raise damaged(file)
+    folders = dict.fromkeys([file.parent, Path(data["folder"])])
+    records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
 
     def matches(record: ClassRecord) -> int:
         recorded = {work.source.path.parent for work in record.works}

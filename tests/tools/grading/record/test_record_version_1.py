@@ -20,10 +20,14 @@ from support.course import (
     score,
     uploaded,
 )
-from support.record_runs import rows_of
+from support.record_runs import contents, rows_of
 
+from control.output_paths import OutputError
 from scripts.dev.driver import ROOT
 from tools.grading.judging.suite import read_suite
+from tools.grading.record.grading_run import GradingRun
+from tools.grading.record.outputs import GradeOutputs
+from tools.grading.record.record import stamp_of
 
 
 def enter(name: str) -> dict[str, Any]:
@@ -66,6 +70,101 @@ def test_hand_marks_of_version_1_in_another_class_list(rows: str, expected: dict
     assert {name: found.get(name) for name in expected} == expected
     assert grade(outputs="csv=out/marks.csv tap", **options).errors == []
     assert "made from a record of marks (" in Path("marks.tap").read_text()
+
+
+def migrate_and_be_refused(outputs: str, options: dict[str, Any]) -> None:
+    with pytest.raises(OutputError, match="--forget"):
+        grade(outputs=outputs, forget=["nobody"], **options)
+
+
+def test_run_that_is_refused_after_the_migration_loses_no_hand_mark() -> None:
+    options = enter("among-pages")
+    table = Path("out/marks.csv").read_bytes()
+    migrate_and_be_refused("csv=out/marks.csv", options)
+    assert records() == ["out/.marks.csv.record"] and Path("out/marks.csv").read_bytes() == table
+    assert "from a record" in refusal(outputs="tap", is_class=False, **options)
+    assert "from another record" in refusal(outputs="csv tap", **options)
+    assert grade(outputs="csv=out/marks.csv feedback=out tap", **options).errors == []
+    assert [row[1] for row in rows_of(Path("out/marks.csv"))[2:]] == ["4.0", "1.5", "0.5", "2.5", "4.0", "3.0"]
+
+
+@pytest.mark.parametrize("undone", ["*", "*.record", ".marks.tap.record"])
+def test_killed_migration_is_finished_by_the_next_run(undone: str) -> None:
+    """The record was saved, but the files that match *undone* weren't stamped or deleted yet."""
+    options = enter("among-pages")
+    before = contents(Path())
+    migrate_and_be_refused("csv=out/marks.csv", options)
+    migrated = contents(Path())
+    for name, data in before.items():
+        if Path(name).match(undone):
+            Path(name).write_bytes(data)
+    migrate_and_be_refused("csv=out/marks.csv", options)
+    assert records() == ["out/.marks.csv.record"]
+    for name in ("out/.marks.csv.record", "out/marks.csv", "out/Cy.html", "marks.tap"):
+        assert Path(name).read_bytes() == migrated[name]
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "cause"),
+    [
+        (".marks.csv.record", '"works"', '"other"', "is damaged"),
+        (
+            ".marks.csv.record",
+            '"tests", "only": \\[\\], "digest": "',
+            '"exam", "only": [], "digest": "0',
+            "suite, exam;",
+        ),
+        ("marks.csv", "^bob,", "robert,", "Only scores may be changed"),
+    ],
+)
+def test_refused_migration_changes_nothing(name: str, old: str, new: str, cause: str) -> None:
+    options = enter("joined")
+    edit(old, new, Path(name))
+    assert cause in refusal(outputs="csv tap", **options)
+
+
+def test_version_1_is_not_migrated_into_a_submission_or_to_a_foreign_file() -> None:
+    options = enter("without-csv")
+    assert "would give away hidden tests" in refusal(outputs="csv=in/bob/marks.csv tap=in/ann/marks.tap", **options)
+    assert "has no record of marks" in refusal(outputs="csv=export.csv tap=in/ann/marks.tap", **options)
+
+
+def test_copy_that_is_not_migrated_is_hidden_and_protects_its_output() -> None:
+    options = enter("without-csv")
+    assert "from a record" in refusal(outputs="tap=in/ann/marks.tap", is_class=False, **options)
+    cases = [options["test"]]
+    outputs = GradeOutputs({"tap": "in/ann/marks.tap"}, None, stamp_of(Path("tests"), [], cases), True, [])
+    assert Path("in/.ann%marks.tap.record").resolve() in GradingRun(outputs, cases, None, []).private_paths()
+
+
+def test_version_1_without_any_output_starts_afresh_but_survives_a_refusal() -> None:
+    options = enter("joined")
+    os.remove("marks.tap")
+    os.rename(CSV, "away.csv")
+    migrate_and_be_refused("csv", options)
+    os.rename("away.csv", CSV)
+    grade(**options)
+    assert marks() == {"ann": 1, "bob": 2}
+    CSV.unlink()
+    shutil.copy(".marks.tap.record", RECORD)
+    grade(**options)
+    assert marks() == {}
+
+
+def test_edited_output_keeps_its_copy_until_it_is_moved_away() -> None:
+    options = enter("joined")
+    Path("marks.tap").write_text("notes")
+    with pytest.raises(OutputError, match="not an unchanged output"):
+        grade(outputs="csv tap", **options)
+    assert "from a record" in refusal(outputs="tap", is_class=False, **options)
+    os.rename("marks.tap", "notes.txt")
+    assert (grade(outputs="csv tap", **options).errors, records()) == ([], [".marks.csv.record"])
+
+
+def test_current_record_is_no_leftover() -> None:
+    grade(outputs="csv json")
+    CSV.unlink()
+    assert "from a record" in refusal("in/ann", "csv json", is_class=False)
 
 
 def test_version_1_without_its_csv() -> None:
