@@ -15,7 +15,7 @@ from typing import Any
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
-from tools.grading.record.record import ClassRecord
+from tools.grading.record.record import ClassRecord, SuiteStamp
 from tools.grading.record.typed_json import from_json, to_json
 
 VERSION = 3
@@ -32,6 +32,21 @@ def record_path(csv: Path) -> Path:
 def has_content(file: Path) -> bool:
     """Check for a regular file that isn't empty."""
     return os.path.isfile(file) and os.path.getsize(file) > 0
+
+
+def check_csv_place(csv: Path, folders: Collection[Path], other_records: Collection[Path] = ()) -> None:
+    """Raise OutputError if a CSV file, and so its record, lies in one of these folders, which students may get.
+
+    The error names the record to take along: the one beside the CSV file, or else the first of the *other_records*.
+    """
+    for folder in folders:
+        if Path(os.path.realpath(folder)) not in csv.parents:
+            continue
+        cause = f"it lies in {os.path.relpath(folder)}, and its record would give away hidden tests and all marks"
+        remedy = "put it elsewhere"
+        if records := [*filter(has_content, [record_path(csv), *other_records])]:
+            remedy += f", and rename {os.path.relpath(records[0])} to {record_path(csv).name} beside it"
+        raise OutputError(f"{os.path.relpath(csv)}: {cause}; {remedy}")
 
 
 @contextmanager
@@ -65,26 +80,36 @@ def _lock(fd: int, on_wait: Callable[[], object]) -> None:
             fcntl.flock(fd, fcntl.LOCK_EX)
 
 
-def read_record(file: Path, tests: Path, given: Collection[Path], convert: Callable[[Any, Path], Any]) -> ClassRecord:
-    """Read a record, after *convert* has brought its JSON to version 2 or later. Raises OutputError.
+@contextmanager
+def reading(file: Path) -> Iterator[None]:
+    """Turn the errors of a block that reads a record into an OutputError that names the *file*."""
+    try:
+        yield
+    except OSError as error:
+        raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
+    except (ValueError, TypeError, LookupError, AttributeError) as error:
+        raise damaged(file) from error
+
+
+def read_record(file: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Read a record of version 2 or later, as `parse_record` describes. Raises OutputError."""
+    with reading(file):
+        return parse_record(load_json(file.read_bytes()), file, tests, given)
+
+
+def parse_record(data: Any, file: Path, tests: Path, given: Collection[Path]) -> ClassRecord:
+    """Make a record of the JSON *data* in a *file*. Call this within `reading`.
 
     Its paths are relative, so that a course can be moved or copied. If only the outputs were moved, the paths start
     at the record's former folder instead. So both folders are tried. The better one is that from which more paths lead
     to this run's *tests*, and to the folders of the submissions that it was *given*.
     """
-    try:
-        data = load_json(file.read_bytes())
-        if data["version"] > VERSION:
-            raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
-        data = convert(data, file)
-        if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
-            raise ValueError
-        folders = dict.fromkeys([file.parent, Path(data["folder"])])
-        records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
-    except OSError as error:
-        raise OutputError(f"{os.path.relpath(file)}: the record of marks can't be read: {error.strerror}") from error
-    except (ValueError, TypeError, LookupError, AttributeError) as error:
-        raise damaged(file) from error
+    if data["version"] > VERSION:
+        raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
+    if data["version"] not in (2, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
+        raise damaged(file)
+    folders = dict.fromkeys([file.parent, Path(data["folder"])])
+    records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
 
     def matches(record: ClassRecord) -> int:
         recorded = {work.source.path.parent for work in record.works}
@@ -92,6 +117,20 @@ def read_record(file: Path, tests: Path, given: Collection[Path], convert: Calla
 
     record = max(records, key=matches)
     return record.with_outputs(records[0].outputs)  # Each output may have moved with the record.
+
+
+def check_suite(record: ClassRecord, file: Path, suite: SuiteStamp, test_count: int) -> None:
+    """Raise OutputError unless the record in a *file* is about this *suite*, or an earlier version of it."""
+    recorded = record.suite
+    if recorded.digest == suite.digest:
+        if any(work.judged and len(work.judged.tests) != test_count for work in record.works):
+            raise damaged(file)
+    elif (recorded.folder, recorded.only) != (suite.folder, suite.only):
+        tests = os.path.relpath(recorded.folder)
+        if recorded.only:
+            tests += f" --only {' '.join(recorded.only)}"
+        cause = f"it has marks from another suite, {tests}"
+        raise OutputError(f"{os.path.relpath(file)}: {cause}; write to other paths")
 
 
 def damaged(file: Path) -> OutputError:
