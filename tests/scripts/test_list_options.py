@@ -12,7 +12,10 @@ from control.console import command_line
 from control.settings import Arguments, _make_engine
 from scripts.dev.driver import ROOT
 
-PROGRAMS = sorted(path.stem for path in (ROOT / "scripts").glob("*.py") if ".add_argument" in path.read_text("utf-8"))
+WITH_PARSER = {path.stem for path in (ROOT / "scripts").glob("*.py") if ".add_argument" in path.read_text("utf-8")}
+
+PROGRAMS = sorted(WITH_PARSER - {"subcommands"})
+"""The dispatcher would start the master here, which changes this process's environment and signal handlers."""
 
 
 class ParserFoundError(Exception):
