@@ -30,7 +30,15 @@ target_compile_definitions(master PRIVATE SERVER="$<TARGET_FILE:server>")
 """,
     "src/master.c": "#include <unistd.h>\nint main(int n, char **argv) { return execv(SERVER, argv); }\n",
     "src/server.c": "void serve(void);\nint main(void) { serve(); }\n",
-    "src/store.c": '#include <stdio.h>\n#include "answer.h"\nvoid serve(void) { puts(ANSWER); }\n',
+    "src/store.c": """\
+#include <stdio.h>
+#include "answer.h"
+void serve(void) {
+    char line[100];
+    while (fgets(line, sizeof line, stdin))
+        if (line[0] == 'g') puts(ANSWER);
+}
+""",
     "src/answer.h": '#define ANSWER "a:b"\n',
 }
 """The master finds the server, and the server its library, by absolute paths."""
