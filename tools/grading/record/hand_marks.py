@@ -41,9 +41,8 @@ def assign_hand_marks(
         if not indexes and key.student:
             orphans[key.student] = mark
         for at in indexes:
-            if rows[
-                at
-            ].student:  # The mark passes to this student, and still refers to the files that it was given for.
+            if rows[at].student:
+                # The mark passes to this student, and still refers to the files that it was given for.
                 assigned[at] = mark._replace(subject=rows[at]._replace(digest=key.digest))
             else:
                 assigned[at] = mark
