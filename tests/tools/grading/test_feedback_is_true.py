@@ -145,7 +145,7 @@ def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
 @pytest.mark.parametrize("check", CHECKS)
 def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -> None:
     if not pytestconfig.getoption("search"):
-        pytest.skip("needs --search")
+        pytest.skip("not applicable without --search")
     listed = {*BUGS["guarantees"], *BUGS["outputs"], *MORE_BUGS}
     singles = sorted({bug for bugs in listed for bug in bugs.split("+")})
     pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
