@@ -95,11 +95,16 @@ class PlayProcess:
         """Return the script, including the lines that are waiting."""
         return [entry["text"] for entry in self.post("news", seen=0)["entries"].values()]
 
-    def cluster(self) -> Path:
-        """Return the run directory of the current cluster."""
+    def masters(self) -> dict[int, Path]:
+        """Return the run directory of each cluster, by its master's process id."""
         children = subprocess.run(["ps", "-A", "-o", "ppid=,pid="], capture_output=True, text=True, check=True).stdout
         pairs = [line.split() for line in children.splitlines()]
-        (found,) = filter(None, [run_directory(int(pid)) for parent, pid in pairs if int(parent) == self.process.pid])
+        pids = [int(pid) for parent, pid in pairs if int(parent) == self.process.pid]
+        return {pid: directory for pid in pids if (directory := run_directory(pid))}
+
+    def cluster(self) -> Path:
+        """Return the run directory of the current cluster."""
+        (found,) = self.masters().values()
         return found
 
 

@@ -1,6 +1,7 @@
 """How the `daadkvs play` command starts and stops."""
 
 import json
+import os
 import signal
 import subprocess
 from pathlib import Path
@@ -52,6 +53,24 @@ def test_signal_aborts_a_slow_command(signum: signal.Signals, status: int, play:
     play.process.send_signal(signum)
     assert play.process.wait() == status
     assert not cluster.exists()
+
+
+@pytest.mark.long
+def test_signal_waits_for_a_replaced_cluster(tmp_path: Path) -> None:
+    """The replaced master is frozen until the new cluster has stopped."""
+    with played(tmp_path) as play:
+        play.do("joinServer 20")
+        (replaced,) = play.masters()
+        os.kill(replaced, signal.SIGSTOP)
+        try:
+            play.post("undo")
+            wait_until(lambda: len(play.masters()) == 2, "the new cluster")
+            play.process.send_signal(signal.SIGTERM)
+            wait_until(lambda: play.masters().keys() <= {replaced}, "the end of the new cluster")
+        finally:
+            os.kill(replaced, signal.SIGCONT)
+        play.process.wait()
+        assert [*tmp_path.iterdir()] == []
 
 
 @pytest.mark.long
