@@ -29,5 +29,7 @@ WITHOUT_NEWER_FUNCTIONS = """{
         [globalThis, "Float16Array Iterator Temporal"],
     ];
     for (const [owner, names] of newer) for (const name of names.split(" ")) delete owner[name];
+    const parse = JSON.parse; // A reviver didn't get the source text of a value.
+    JSON.parse = (text, reviver) => parse(text, reviver && ((key, value) => reviver(key, value)));
 }"""
 """An init script."""

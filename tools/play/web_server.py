@@ -43,6 +43,9 @@ STATIC_FILES |= {name: Path(__file__).parents[1] / name for name in SHARED_MODUL
 
 LOOPBACK_HOST = re.compile(r"(localhost|127(\.[0-9]{1,3}){3}|\[::1\])(:[0-9]{1,5})?", re.IGNORECASE)
 
+MAX_SAFE_INTEGER = 2**53 - 1
+"""As in JavaScript."""
+
 MAX_REQUEST_BYTES = 16 << 20
 
 IDLE_SECONDS = 600.0
@@ -227,7 +230,20 @@ def _matches(given: str, secret: str) -> bool:
 
 
 def _json(reply: Json) -> Response:
-    return Response(json.dumps(reply).encode(), "application/json", {})
+    return Response(json.dumps(_with_exact_integers(reply)).encode(), "application/json", {})
+
+
+def _with_exact_integers(value: object) -> object:
+    """Turn the integers that JavaScript would round, such as an id of 18 digits, into strings."""
+    match value:
+        case int() if value > MAX_SAFE_INTEGER:
+            return str(value)
+        case dict():
+            return {key: _with_exact_integers(item) for key, item in value.items()}
+        case list() | tuple():
+            return [_with_exact_integers(item) for item in value]
+        case _:
+            return value
 
 
 def _refusal(error: Exception) -> Response:

@@ -10,10 +10,6 @@ export class RefusedError extends Error {}
 /** The server could not be reached, or something else answered in its place. */
 export class ConnectionError extends Error {}
 
-/** Keeps the digits of ids that are too large for a JavaScript number. */
-const keepDigits = (_, value, context) =>
-  typeof value === "number" && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
-
 /** Posts a request and returns the reply. Throws RefusedError or ConnectionError. */
 export async function request(path, body = {}, { controller = new AbortController(), timeout = TIMEOUT_MS } = {}) {
   const timer = setTimeout(() => controller.abort(), timeout);
@@ -25,7 +21,7 @@ export async function request(path, body = {}, { controller = new AbortControlle
       body: body instanceof Blob ? body : JSON.stringify(body),
       signal: controller.signal,
     });
-    reply = JSON.parse(await response.text(), keepDigits);
+    reply = await response.json();
     if (!response.ok && !reply.refused) throw new Error(response.statusText);
   } catch (cause) {
     throw new ConnectionError("no connection to daadkvs play", { cause });
