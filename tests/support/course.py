@@ -58,7 +58,7 @@ def export(**cells: str) -> None:
 def grade(paths: str = "in/*", outputs: str = "csv", test: Any = TEST, **options: Any) -> Outcome:
     """Grade with class.csv, if there is one. Each of the *outputs* is a form, or "FORM=PATH"."""
     given = [one for path in paths.split() for one in sorted(Path().glob(path))]
-    named = {form: path or PATHS[form] for form, _, path in (one.partition("=") for one in outputs.split())}
+    named = {form: path or PATHS[form] for form, _, path in (one.partition("=") for one in outputs.split(" ") if one)}
     return record_runs.run(Path(), given, test, "class.csv" * Path("class.csv").exists(), named, **options)
 
 

@@ -3,6 +3,7 @@
 import os
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.record.csv_edits import with_edits
 from tools.grading.record.marksheet import Marksheet
-from tools.grading.record.outputs import GradeOutputs
+from tools.grading.record.outputs import GradeOutputs, attempt
 from tools.grading.record.record import ClassRecord, new_record_id
 from tools.grading.record.record_file import check_csv_place, check_suite, has_content, read_record, record_path
 from tools.grading.record.record_version_1 import copies_of, migrate
@@ -126,20 +127,35 @@ class GradingRun:
         for position, result in results.items():
             at = self._due[position]
             self._works[at] = replace(self._works[at], result=result)
-        csv, refusals = self._outputs.csv, {}
+        refusals: dict[Path, Sequence[str]] = {}
         try:
             sheet = self._sheet(self._edited())
         except OutputError as error:
-            assert csv
-            sheet, refusals = self._sheet(self._at_start), {csv: str(error)}
-        refusals |= self._refusals(sheet)
+            assert self._outputs.csv
+            sheet = self._sheet(self._at_start)
+            refusals[self._outputs.csv] = error.args
+        refusals |= {path: [refusal] for path, refusal in self._refusals(sheet).items()}
         is_upload_refused = self._outputs.real_paths.get("gradebook") in refusals
         if gradebook and not is_upload_refused:
             gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
-        errors = self._outputs.write_files(sheet, refusals, progress)
-        refused = [line for refusal in refusals.values() for line in refusal.splitlines()]
+        errors = attempt(self._remove_abandoned_record)
+        errors += self._outputs.write_files(sheet, refusals, progress)
+        refused = [line for lines in refusals.values() for line in lines]
         return sheet, self._migration_errors + refused + errors
+
+    def _remove_abandoned_record(self) -> None:
+        """Before one program's CSV file is written, delete a class's record there if all its outputs are gone.
+
+        Otherwise the next run would take that file for the class's. Raises OSError.
+        """
+        csv = self._outputs.real_paths.get("csv")
+        if self._outputs.is_class or not csv or has_content(csv):
+            return
+        with suppress(OutputError):  # There is no record, or none whose outputs can be told.
+            record = read_record(record_path(csv), self._outputs.suite.folder, self._given)
+            if not self._outputs.made_from(record):
+                record_path(csv).unlink()
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""

@@ -144,6 +144,12 @@ def test_no_upload_without_the_csv(accident: Any, upload: str, capsys: pytest.Ca
     assert outcome.errors
 
 
+def test_refusal_at_the_end_keeps_a_file_name_in_one_error() -> None:
+    name = "two\nlines.json"
+    errors = grade(outputs=f"csv json={name}", meanwhile=lambda: Path(name).write_text("notes")).errors
+    assert len(errors) == 1 and errors[0].startswith(name)
+
+
 def test_refused_csv_loses_no_mark_and_enters_no_grade() -> None:
     export(ann="", bob="", cy="")
     grade("in/ann in/bob")

@@ -65,6 +65,20 @@ def test_one_program_has_no_record_and_replaces_no_marks_of_a_class() -> None:
     assert "name the --csv FILE" in refusal("in/ann", "tap")
 
 
+def test_one_program_may_take_the_path_of_a_class_that_starts_afresh() -> None:
+    grade()
+    CSV.unlink()
+    for _ in range(2):
+        assert grade("in/ann", is_class=False).errors == []
+
+
+def test_one_program_keeps_a_record_whose_other_outputs_are_left() -> None:
+    grade(outputs="csv json")
+    CSV.unlink()
+    grade("in/ann", is_class=False)
+    assert RECORD.exists()
+
+
 def test_upload_of_another_record_is_refused() -> None:
     export(ann="")
     grade("in/ann", "csv gradebook")
