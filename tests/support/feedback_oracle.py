@@ -180,7 +180,7 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     (r"(?:written|by client \d+) in line (\d+)", _is_a("put")),
     (r"stabilize in line (\d+)", _is_a("stabilize")),
     (r"broken in line (\d+)", _is_a("breakConnection")),
-    (r"kill in line (\d+)", _is_a("killServer")),
+    (r"(?:kill in |killed \()line (\d+)", _is_a("killServer")),
     (r"during (\w+)[ \d]* in line (\d+)", lambda run, name, line: run.script[line].startswith(name)),
     (r"after line (\d+) server", lambda run, line: line in run.script),
     (r'File "[^"]*", line \d+', lambda run: run.culprit is not None),
@@ -206,8 +206,8 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     ),
     # Guarantees
     (
-        rf"(?<!older value \()({GUARANTEE})(?: violated| is violated)?",
-        lambda run, name: run.wrong and name in run.store.breaks,
+        rf"(?<!older value \()({GUARANTEE})(?: violated| is violated( if)?)?",
+        lambda run, name, is_conditional: run.wrong and (is_conditional or name in run.store.breaks),
     ),
     (r"Contradictory answers|it violates a guarantee|One possible division violates", lambda run: run.wrong),
     (

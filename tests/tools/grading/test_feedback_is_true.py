@@ -1,7 +1,7 @@
 """Everything that a student is told about a planted bug is true, and ordinary bugs get their exact line.
 
 With --search, `grade` uses all ready-made tests, `test` shrinks its failures, and --seeds random pairs of bugs are
-tried too.
+tried too. A few pairs reach the limits that docs/writing-tests.md states, or leave a control run nothing to show.
 """
 
 import json
@@ -38,7 +38,6 @@ IN_BOTH_CHECKS = (
     "StabilizePrintsStore",
     "ClientsFlushAtExit",
     "SegfaultsOnKill+DividesByEmptyStore+BuffersOutput",
-    "SometimesTwice",
 )
 BUGS = {
     "guarantees": (
@@ -131,14 +130,30 @@ def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("bugs", "check", "numbers"),
+    [
+        pytest.param("DumpsStoreAtExit", "guarantees", ["01"], id="printed at exit, and equal to the next answer"),
+        pytest.param("EchoesPutsLate", "outputs", ["01"], id="late line before a right answer"),
+        pytest.param("EchoesPutsLate+RaisesOnBreak", "outputs", ["14"], id="control run crashes"),
+        pytest.param("LosesLastLine+ExitsTooEarly", "guarantees", ["02", "14"], id="end of the last store is lost"),
+    ],
+)
+def test_misleading_reruns(tmp_path: Path, bugs: str, check: str, numbers: list[str]) -> None:
+    check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs)])
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
 def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
     media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS[check]])
     for bugs in ("StaleReads", "OneHop"):
         for name, statements in media[bugs]["page"].items():
             text = " ".join(map(str, statements))
-            keeps_finding = re.search(GUARANTEE, text) if check == "guarantees" else "closest match" not in text
-            assert keeps_finding, f"{bugs} has lost its finding in {name}"
+            if check == "guarantees":
+                assert re.search(GUARANTEE, text), f"{bugs} has lost its finding in {name}"
+            elif name.startswith(SAMPLE):  # In some dense tests, another division than the true one earns more.
+                assert "closest match" not in text, f"{bugs} has lost its answers in {name}"
 
 
 @pytest.mark.long
@@ -148,6 +163,7 @@ def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -
         pytest.skip("not applicable without --search")
     listed = {*BUGS["guarantees"], *BUGS["outputs"], *MORE_BUGS}
     singles = sorted({bug for bugs in listed for bug in bugs.split("+")})
+    singles.remove("ClientsFlushAtExit")  # With a crash, it can swap answers and leave every output well-formed.
     pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
     suite = write_suite(tmp_path, [*SAMPLE, "26"], check)
     media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted((listed | pairs) - {*BUGS[check]})])
@@ -162,14 +178,17 @@ def test_one_line_at_a_time(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...]) -> None:
+@pytest.mark.parametrize("check", CHECKS)
+def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
     """Without namespaces, a program can remember the scripts that it has seen.
 
-    A random crash needs that. If it depended on the script alone, adding a last line would really cause it every time.
+    A random crash or extra line needs that. If it depended on the script alone, adding a last line would really cause
+    it every time.
     """
     seen = str(hand_in(tmp_path / "seen", {}))
-    programs = [write_program(tmp_path, bugs, seen) for bugs in ("SometimesSilent", "SometimesSegfaults")]
-    check_grade(write_suite(tmp_path, numbers, "guarantees"), programs, "--no-namespaces")
+    races = "SometimesSilent", "SometimesTwice", "SometimesSegfaults"
+    programs = [write_program(tmp_path, bugs, seen) for bugs in races]
+    check_grade(write_suite(tmp_path, numbers, check), programs, "--no-namespaces")
 
 
 @pytest.mark.long

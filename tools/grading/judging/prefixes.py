@@ -9,7 +9,8 @@ command only when the next arrives. A control run rules that out.
 | claim about a command | control run | what it must show |
 |---|---|---|
 | it printed nothing | the whole script without that command | the original output |
-| it printed these lines, or crashed | the prefix with another last command | not those lines, or not that crash |
+| it printed these lines | the prefix with another last command | the same ending, and not the first of those lines |
+| it crashed | the prefix with another last command | not that crash |
 
 The answers that a mark quotes are measured in the same way. A rerun may locate a line, confirm a finding or withdraw
 it. It never makes or rewrites a finding about the guarantees.
@@ -84,9 +85,11 @@ class PrefixSearch:
             if not _is_as_quoted(printed, quote):
                 yield from self._refute(quote.line)
                 return False
-        # An empty store at the very end of the output confirms nothing, since it may be a lost answer.
-        before_last_quote = self._runs[self._case.numbers.index(quotes[-1].line)]
-        if self._checks_guarantees and before_last_quote.stdout != self._original.stdout:
+        # A store at the very end of the output confirms nothing, since some or all of its lines may have been lost.
+        last = quotes[-1].line
+        ends_output = self._runs[self._case.numbers.index(last) + 1].stdout == self._original.stdout
+        may_be_incomplete = ends_output and self._case.commands[last].name == "printStore"
+        if self._checks_guarantees and not may_be_incomplete:
             self.mark = self.mark._replace(is_confirmed=True)
         return True
 
@@ -114,7 +117,8 @@ class PrefixSearch:
             if printed is None:
                 return
             if fault := _describe_wrong_format(case, line, printed):
-                if (yield from self._always_prints_the_same(line)):
+                may_come_from_exit = printed.raw and not (yield from self._fits_next_answer(line))
+                if not may_come_from_exit and (yield from self._always_prints_the_same(line)):
                     self._report_wrong_format(line, printed, fault)
                 return
 
@@ -181,7 +185,10 @@ class PrefixSearch:
         added = after.stdout.removeprefix(before.stdout)
         if added:
             control = yield from self._run_instead_of(line)
-            is_late = control.stdout.startswith(after.stdout)
+            if ending_of(control) != ending_of(after):  # It may have died before a late line could show.
+                return None
+            first_line = added.splitlines(keepends=True)[0]
+            is_late = control.stdout.startswith(before.stdout + first_line)
         else:
             control = yield self._case.without(line)
             is_late = control.stdout != self._original.stdout
@@ -195,6 +202,17 @@ class PrefixSearch:
         prefix = case.start(index)
         script, numbers = (*prefix.script, _other_command(case, line)), (*prefix.numbers, case.numbers[-1] + 1)
         return (yield replace(prefix, script=script, numbers=numbers))
+
+    def _fits_next_answer(self, line: int) -> Rerunning[bool]:
+        """Check that the prefix up to the next answer agrees with the original too, if there is such an answer.
+
+        What a program prints at its exit ends every prefix, and may equal the original's next line by chance.
+        """
+        following = next((question for question in self._case.questions if question.line > line), None)
+        if following is None:
+            return True
+        longer, original = (yield from self._run(following.index + 1)).stdout, self._original.stdout
+        return original.startswith(longer) or longer.startswith(original)
 
     def _always_prints_the_same(self, line: int) -> Rerunning[bool]:
         if line not in self._is_repeatable:
