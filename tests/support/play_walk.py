@@ -34,7 +34,7 @@ WATCH_REQUESTS = """{
         const response = await fetch(path, options);
         const text = await response.text();
         setTimeout(() => traffic.pending--);
-        return Object.assign(response, { text: async () => text });
+        return Object.assign(response, { json: async () => JSON.parse(text) });
     };
 }"""
 
