@@ -4,15 +4,16 @@ import html
 import json
 import re
 from collections.abc import Iterator
+from operator import itemgetter
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
 from base.formats.omissions import more
 from base.system.display import printable
 from base.system.text import clean, to_text
 from checking.outcomes.analysis import Outcome, Outcomes
 from checking.outcomes.forcing import UnforceableError, added_lines, original_lines
-from checking.outcomes.knowledge import ScheduledExchange
+from checking.outcomes.knowledge import Chain, ScheduledExchange
 from checking.outcomes.plan import GAP, Plan
 from checking.outcomes.scenario import LineAnswers
 
@@ -102,9 +103,28 @@ def answers_text(answers: LineAnswers) -> str:
 
 
 def schedule_of(outcome: Outcome) -> list[str]:
-    """Describe the crashes and exchanges that produce an output."""
-    deaths = [(f"server {death.server} dies just before line {death.line}") for death in outcome.deaths]
-    return [*deaths, *(_exchange(outcome.plan, exchange) for exchange in outcome.schedule().exchanges)]
+    """Describe the crashes and exchanges that produce an output, in the order in which they happen."""
+    return [event.text for event in _events(outcome, outcome.schedule().exchanges)]
+
+
+class _Event(NamedTuple):
+    """A crash, or the arrival of an exchange."""
+
+    kind: Literal["death", "gossip"]
+    before_line: int
+    """The line that follows the event or is running then, or 0 after the last one."""
+    text: str
+
+
+def _events(outcome: Outcome, exchanges: Chain) -> list[_Event]:
+    plan, timed = outcome.plan, []
+    for line, server in outcome.deaths:
+        time = plan.event_lines.index(line) * GAP  # a crash is the first event of its line
+        timed.append((time, _Event("death", line, f"server {server} dies just before line {line}")))
+    for exchange in exchanges:
+        _, line = _lines_around(plan, exchange.received)
+        timed.append((exchange.received, _Event("gossip", line, _exchange(plan, exchange))))
+    return [event for _, event in sorted(timed, key=itemgetter(0))]
 
 
 def _exchange(plan: Plan, exchange: ScheduledExchange) -> str:
@@ -185,6 +205,7 @@ def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
     if is_shown:
         schedule = outcome.schedule()
         fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule.exchanges]
+        fields["events"] = [event._asdict() for event in _events(outcome, schedule.exchanges)]
         try:
             added = sorted(added_lines(outcome, schedule).items())
             fields["added"] = [{"before_line": line, "text": text} for line, text in added]

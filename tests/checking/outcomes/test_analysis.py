@@ -245,6 +245,17 @@ def test_late_reply_needs_the_link() -> None:
     ]
 
 
+def test_deaths_and_exchanges_are_listed_in_order() -> None:
+    found = outcomes(f"{PAIR}put 5 j blue\nput 5 k red\nprintStore 0\nget 6 k\n".encode(), deaths=1)
+    saved = next(outcome for outcome in found.outcomes if outcome.deaths and outcome.exchanges)
+    assert schedule_of(saved) == ["gossip 0→1 between line 6 and line 7", "server 0 dies just before line 7"]
+    found = outcomes(
+        f"{PAIR}joinServer 2\njoinClient 7 2\nprintStore 0\nput 7 k v\nget 6 k\nget 5 k\n".encode(), deaths=1
+    )
+    (later,) = (outcome for outcome in found.outcomes if outcome.stdout == b"k:v\n")
+    assert [text.split()[0] for text in schedule_of(later)] == ["server", "gossip"]
+
+
 def test_exchange_carries_all_keys() -> None:
     stdouts = outcomes(f"{PAIR}put 5 a 1\nput 5 b 2\nget 6 b\nget 6 a\n".encode()).stdouts
     assert stdouts == {b"b:ERR_KEY\na:ERR_KEY\n", b"b:ERR_KEY\na:1\n", b"b:2\na:1\n"}

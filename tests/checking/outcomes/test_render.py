@@ -192,7 +192,7 @@ def test_gossip_of_a_server_is_shown_before_its_crash(chromium: Any, tmp_path: P
     (path := tmp_path / "page.html").write_text(page(found._replace(outcomes=[saved]), 20, "title"), "utf-8")
     with opened(chromium, path) as shown:
         shown.click("button:has-text('output 1')")
-        assert shown.inner_text("tr.gossip + tr.death").strip() == "server 0 crashes"
+        assert shown.inner_text("tr.gossip + tr.death").strip() == "server 0 dies just before line 7"
 
 
 @pytest.mark.long
