@@ -13,15 +13,22 @@ export function isQuestion({ name, outcome, event }) {
   return name === "get" && event !== null && ["value", "ERR_KEY", "ERR_DEP"].includes(outcome);
 }
 
-/** Returns the operation indexes of the first gets whose answer is not obvious. */
+/**
+ * Returns the operation indexes of gets whose answer is not obvious, in the order of the run. Values, ERR_KEY and
+ * ERR_DEP take turns, each with its first gets, since a long run starts with many that find no value.
+ */
 export function questionsOf(run) {
   const gets = d3.range(run.operations.length).filter((number) => isQuestion(run.operations[number]));
-  const open = [];
-  for (const number of gets) {
-    if (open.length === MAX_QUESTIONS) break;
-    if (run.operations[number].outcome !== "value" || valuesOf(run, number).length > 1) open.push(number);
+  const candidates = [];
+  for (const [outcome, numbers] of d3.group(gets, (number) => run.operations[number].outcome)) {
+    let turn = 0;
+    for (const number of numbers) {
+      if (turn === MAX_QUESTIONS) break;
+      if (outcome !== "value" || valuesOf(run, number).length > 1) candidates.push({ number, turn: turn++ });
+    }
   }
-  return open.length ? open : gets.slice(0, MAX_QUESTIONS);
+  const chosen = d3.sort(candidates, ({ turn }) => turn).slice(0, MAX_QUESTIONS);
+  return chosen.length ? d3.sort(chosen.map(({ number }) => number)) : gets.slice(0, MAX_QUESTIONS);
 }
 
 /** Returns a possible answer, given a write or only its {value}. Answers have the same *id* if they print the same. */
@@ -41,10 +48,9 @@ const distinct = (choices) => [...new Map(choices.map((choice) => [choice.id, ch
 function valuesOf(run, number) {
   const get = run.operations[number];
   const { key, event } = get;
-  const before = run.writes.filter((write) => {
-    if (write.key !== key) return false;
-    return write.operation === null ? (write.arrivals[0]?.event ?? 0) < event : write.operation < number;
-  });
+  const before = (run.writesByKey.get(key) ?? []).filter((write) =>
+    write.operation === null ? (write.arrivals[0]?.event ?? 0) < event : write.operation < number,
+  );
   const written = d3.sort(before, (write) => write.rank).map((write) => choiceOf(run, write));
   const read = printedBy(run, get);
   const isMissing = get.outcome === "value" && !written.some(({ id }) => id === read.id);
@@ -217,7 +223,7 @@ export class Quiz {
     view.select(isComplete ? this.questions.at(-1).get.event : view.moment, { near: false });
     if (!isComplete) return;
     const again = element("button", { onclick: () => view.select(run.opening ?? 0) }, "show the whole run");
-    const later = run.operations.slice(run.operations.indexOf(this.questions.at(-1).get) + 1).filter(isQuestion).length;
+    const others = run.operations.filter(isQuestion).length - picks.length;
     this.show(
       picks.length,
       element("p", { class: "big" }, score),
@@ -225,7 +231,7 @@ export class Quiz {
         this.missed.length ? "Select the lines that you missed to see their explanations again." : "A perfect score.",
         missed(),
       ),
-      picks.length === MAX_QUESTIONS && later && paragraph(`The quiz leaves out ${count(later, "later get")}.`),
+      picks.length === MAX_QUESTIONS && others && paragraph(`The quiz leaves out ${count(others, "other get")}.`),
       paragraph(again),
     );
     moveFocus(again);

@@ -86,7 +86,17 @@ def test_values_that_look_alike(tmp_path: Path, chromium: Any) -> None:
             page.click(f".choices button:has-text('(line {line})')")
             page.keyboard.press("Enter")
         assert page.inner_text("#details .big") == "You got 9 of 10 correct."
-        assert "The quiz leaves out 2 later gets." in page.inner_text("#details")
+        assert "The quiz leaves out 2 other gets." in page.inner_text("#details")
+
+
+@pytest.mark.long
+def test_each_kind_of_answer_is_asked(tmp_path: Path, chromium: Any) -> None:
+    script = "joinServer 0\njoinServer 1\njoinClient 5 0\n" + "get 5 k\n" * 12
+    script += "put 5 k old\nput 5 k new\n" + "get 5 k\n" * 12
+    script += "createConnection 5 1\nbreakConnection 5 0\n" + "get 5 k\n" * 2
+    with opened(chromium, make_report(tmp_path, record(script, tmp_path / "trace")), "?quiz") as page:
+        answers = page.evaluate("questionsOf(run).map((number) => answerOf(run.operations[number]))")
+        assert answers == [*["ERR_KEY"] * 4, *["new"] * 4, *["ERR_DEP"] * 2]
 
 
 @pytest.mark.long
