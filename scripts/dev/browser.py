@@ -2,9 +2,11 @@
 
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
+
+from scripts.dev import waiting
 
 EXECUTABLES = {
     "chromium": ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"),
@@ -60,6 +62,28 @@ def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterato
 
 
 @contextmanager
+def closed_on_failure(page: Any) -> Iterator[None]:
+    """Close a page after an error in its scripts or in a watched program, which ends any wait for it.
+
+    Raises AssertionError with that error.
+    """
+    failures = []
+
+    def close(failure: str) -> None:
+        if failure:
+            failures.append(failure)
+            page.close()
+
+    page.on("pageerror", lambda error: close(f"the page has failed: {error.stack or error}"))
+    page.on("requestfinished", lambda _: close(waiting.failure()))
+    page.on("requestfailed", lambda _: close(waiting.failure()))
+    try:
+        yield
+    finally:
+        assert not failures, failures[0]
+
+
+@contextmanager
 def opened(browser: Any, path: Path, query: str = "", init_script: str = "", **options: Any) -> Iterator[Any]:
     """Open a local page offline, and assert afterwards that it logged nothing and requested no other URL.
 
@@ -74,15 +98,14 @@ def opened(browser: Any, path: Path, query: str = "", init_script: str = "", **o
         page.add_init_script(init_script)
     problems: list[str] = []
     page.on("console", lambda message: problems.append(f"{message.type}: {message.text}"))
-    page.on("pageerror", lambda error: problems.append(f"error: {error}"))
 
     def on_request(request: Any) -> None:
         if not request.url.startswith(("blob:", path.as_uri())):
             problems.append(request.url)
 
     page.on("request", on_request)
-    page.goto(path.as_uri() + query)
-    page.wait_for_function("!document.getElementById('paper') || 'ready' in document.documentElement.dataset")
-    yield page
+    with closing(context), closed_on_failure(page):
+        page.goto(path.as_uri() + query)
+        page.wait_for_function("!document.getElementById('paper') || 'ready' in document.documentElement.dataset")
+        yield page
     assert not problems, problems
-    context.close()

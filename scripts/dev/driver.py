@@ -12,8 +12,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable
 from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
@@ -22,11 +20,13 @@ from typing import Any, NamedTuple, Self
 from base import environment
 from base.system.process_table import commands, descendants, started
 from base.system.process_table import states as states  # re-exported
+from scripts.dev import waiting
+from scripts.dev.waiting import LIMIT_SECONDS as LIMIT_SECONDS
+from scripts.dev.waiting import wait_until as wait_until
 
 ROOT = Path(environment.ROOT)
-LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
-"""The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
-workload, which takes half a minute alone and several times that beside other tests. Mutants that hang lower it."""
+
+TRACEBACK = b"Traceback (most recent call last)"
 
 _IS_MACOS = sys.platform == "darwin"
 _HAS_TITLES = not _IS_MACOS and find_spec("setproctitle") is not None
@@ -121,6 +121,7 @@ class MasterProcess:
         )
         assert self.process.stderr is not None
         self._errors: queue.Queue[str | None] = queue.Queue()
+        self._has_traceback = False
         self._reader = threading.Thread(target=self._read_errors, daemon=True)
         self._reader.start()
         self._marks = 0
@@ -134,8 +135,19 @@ class MasterProcess:
         assert self.process.stderr is not None
         for line in self.process.stderr:
             _log_stderr(self, re.sub(rb"error: .*unknown command: mark-\d+\n", b"", line))
+            self._has_traceback |= TRACEBACK in line
             self._errors.put(line.decode("utf-8", "surrogateescape").rstrip("\n"))
         self._errors.put(None)
+
+    def _failure(self) -> str:
+        """Describe a bug, or an exit that neither a signal nor the end of the input has caused."""
+        assert self.process.stdin is not None
+        if self._has_traceback:
+            return "the run has printed a traceback"
+        if self._reader.is_alive() or self.process.stdin.closed:
+            return ""
+        status = self.process.poll()
+        return f"the master has exited with status {status}" if status in range(128) else ""
 
     def send(self, script: str | bytes) -> None:
         """Send commands without waiting for them."""
@@ -167,13 +179,13 @@ class MasterProcess:
         self.send(data + b"\n" + mark.encode())
         errors: list[str] = []
         self.numbers = []
-        deadline = time.monotonic() + LIMIT_SECONDS
+        wait = waiting.Wait()
         while True:
             self._printed += self._available()  # keep the pipe from filling up
             try:
                 line = self._errors.get(timeout=0.02 if self._printed else 0.2)
             except queue.Empty:
-                assert time.monotonic() < deadline, f"no answer to {data[:200]!r}; the last errors: {errors[-5:]}"
+                wait.check(lambda: f"no answer to {data[:200]!r}; the last errors: {errors[-5:]}")
                 continue
             assert line is not None, f"the master ended: {errors}"
             if line.endswith(f"unknown command: {mark}"):
@@ -234,9 +246,11 @@ class MasterProcess:
         return list(iter(self._errors.get_nowait, None))
 
     def __enter__(self) -> Self:
+        waiting.watched.append(self._failure)
         return self
 
     def __exit__(self, *_: object) -> None:
+        waiting.watched.remove(self._failure)
         if _HAS_TITLES:
             self.pids()  # learns the run's directory
             self._stop()
@@ -321,17 +335,3 @@ def _recorded_titles() -> dict[int, str]:
                 if os.getsid(pid) in run:  # the spawner leads the session; otherwise the id has been reused
                     found[pid] = title
     return found
-
-
-def wait_until(
-    condition: Callable[[], object], what: str, seconds: float = LIMIT_SECONDS, poll_seconds: float = 0.005
-) -> None:
-    """Poll with backoff until *condition* is true. Raises AssertionError after *seconds*.
-
-    Use this only for events that can't be awaited, such as the exit of a process that is not our child.
-    """
-    start = time.monotonic()
-    while not condition():
-        waited = time.monotonic() - start
-        assert waited < seconds, f"still waiting for {what}"
-        time.sleep(max(poll_seconds, waited / 50))

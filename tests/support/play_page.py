@@ -6,6 +6,7 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
+from scripts.dev.browser import closed_on_failure
 from scripts.dev.driver import LIMIT_SECONDS
 from support.clicks import EVENT_CLOCK
 from support.older_browser import WITHOUT_NEWER_FUNCTIONS
@@ -54,12 +55,12 @@ def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
         page.set_default_timeout(LIMIT_SECONDS * 1000)
         messages: list[str] = []
         page.on("console", lambda message: messages.append(message.text))
-        page.on("pageerror", lambda error: messages.append(str(error)))
         page.add_init_script(EVENT_CLOCK)
         page.add_init_script(WITHOUT_NEWER_FUNCTIONS)
-        page.goto(address)
-        page.select_option("#speed", "4")
-        yield page
+        with closed_on_failure(page):
+            page.goto(address)
+            page.select_option("#speed", "4")
+            yield page
         assert [text for text in messages if not text.startswith("Failed to load resource")] == []
 
 

@@ -7,12 +7,14 @@ import select
 import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
+from scripts.dev import waiting
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 from support import forking
 from tools.play.entries import DONE, RUNNING, WAITING
@@ -113,13 +115,22 @@ def played(
     folder: Path, *options: str, command: Sequence[str] = (*PLAY, "--no-browser"), cwd: Path = ROOT
 ) -> Iterator[PlayProcess]:
     """Run play with its temporary files in the empty *folder*. Assert that it leaves no file and prints no error."""
-    pipe, environment = subprocess.PIPE, {**os.environ, "TMPDIR": str(folder)}
-    with forking.Popen([*command, *options], stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=environment) as process:
+    argv, environment = [*command, *options], {**os.environ, "TMPDIR": str(folder)}
+    with (
+        tempfile.NamedTemporaryFile() as stderr,
+        forking.Popen(argv, stdout=subprocess.PIPE, stderr=stderr, text=True, cwd=cwd, env=environment) as process,
+    ):
+
+        def errors() -> str:
+            return Path(stderr.name).read_text().strip()
+
+        waiting.watched.append(errors)
         try:
             yield PlayProcess(process)
             process.send_signal(signal.SIGINT)
-            _, errors = process.communicate(timeout=LIMIT_SECONDS)
-            assert errors.strip() == ""
+            process.communicate(timeout=LIMIT_SECONDS)
+            assert errors() == ""
         finally:
+            waiting.watched.remove(errors)
             process.kill()
     wait_until(lambda: not any(folder.iterdir()), "the end of the cluster")

@@ -18,7 +18,16 @@ import pyte
 import pytest
 
 from base.environment import OPTIONAL
-from scripts.dev.driver import LIMIT_SECONDS, command_with_titles, processes, run_directory, send_signal, wait_until
+from scripts.dev import waiting
+from scripts.dev.driver import (
+    LIMIT_SECONDS,
+    TRACEBACK,
+    command_with_titles,
+    processes,
+    run_directory,
+    send_signal,
+    wait_until,
+)
 from support import forking
 from support.leftovers import remove_run_folders
 
@@ -81,9 +90,11 @@ class Terminal:
         self.directory: Path | None = None
 
     def __enter__(self) -> Terminal:
+        waiting.watched.append(self._failure)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: BaseException | TracebackType | None) -> None:
+        waiting.watched.remove(self._failure)
         try:
             if kind is None:
                 if self.process.poll() is None:
@@ -98,6 +109,12 @@ class Terminal:
             if self.directory is not None:
                 wait_until(lambda: not processes(self.directory), "the end")
                 remove_run_folders(self.directory)
+
+    def _failure(self) -> str:
+        return "the program has printed a traceback" if TRACEBACK in self.raw else ""
+
+    def _describe(self, problem: str) -> str:
+        return f"{problem}; the screen:\n" + "\n".join(self.lines)
 
     def resize(self, rows: int, columns: int) -> None:
         fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
@@ -135,10 +152,11 @@ class Terminal:
 
     def until(self, condition: Callable[[], object], what: str) -> None:
         """Wait until the condition holds for the screen."""
-        deadline = time.monotonic() + LIMIT_SECONDS
+        wait = waiting.Wait()
         while not condition():
-            received = self.read(deadline - time.monotonic())
-            assert received or condition(), f"still waiting for {what}; the screen:\n" + "\n".join(self.lines)
+            wait.check(lambda: self._describe(f"still waiting for {what}"))
+            if select.select([self.fd], [], [], 1)[0]:
+                assert self.read(0) or condition(), self._describe(f"the program ended before {what}")
 
     def until_shown(self, text: str) -> None:
         self.until(lambda: any(text in line for line in self.lines), text)
@@ -171,10 +189,10 @@ class Terminal:
 
     def until_it_waits(self, steady_seconds: float = STEADY_SECONDS) -> None:
         """Wait until the master is blocked in a command. An earlier Ctrl-C might only discard the line."""
-        deadline = time.monotonic() + LIMIT_SECONDS
+        wait = waiting.Wait()
         since, before = time.monotonic(), [""]
         while time.monotonic() - since < steady_seconds:
-            assert time.monotonic() < deadline, "the master is not blocked; the screen:\n" + "\n".join(self.lines)
+            wait.check(lambda: self._describe("the master is not blocked"))
             now = self._scheduler_state()
             if now != before or "sleeping" not in now[0]:
                 since, before = time.monotonic(), now
@@ -195,9 +213,9 @@ class Terminal:
         """Type the text, wait for the program to exit, and return its status."""
         if text:
             self.type(text)
-        deadline = time.monotonic() + LIMIT_SECONDS
+        wait = waiting.Wait()
         while self.process.poll() is None:
-            assert time.monotonic() < deadline, "the master did not exit; the screen:\n" + "\n".join(self.lines)
+            wait.check(lambda: self._describe("the master did not exit"))
             if not self.read(0.05) and self.process.poll() is None:
                 time.sleep(0.005)
         while self.read(0):
