@@ -47,9 +47,13 @@ class TracedProblem(NamedTuple):
 
 
 def record_command(step: ScriptStep) -> None:
-    """Record the start of a command that runs alone."""
-    assert step.command is not None
-    tracing.event("command", where=step.where, text=grammar.format_command(step.command), line=step.number)
+    """Record the start of a command that runs alone, or of a line with `versions`."""
+    if step.command is not None:
+        text = grammar.format_command(step.command)
+    else:
+        assert step.inspection is not None
+        text = grammar.format_inspection(step.inspection)
+    tracing.event("command", where=step.where, text=text, line=step.number)
 
 
 def record_batch(steps: Sequence[ScriptStep]) -> None:
@@ -107,6 +111,8 @@ def _decode_command(where: str, text: bytes, line: int | None) -> TracedCommand:
             command = grammar.parse_for_programs(text)
         except grammar.CommandError as error:
             raise ValueError(str(error)) from None
+    if isinstance(command, grammar.Inspection):
+        command = command.to_command()
     if not isinstance(command, Command):
         raise ValueError("a command event has no command")
     return TracedCommand(where, _parse_old_line(where) if line is None else line, command)

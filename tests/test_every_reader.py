@@ -58,11 +58,16 @@ SAVED = {
 # Each takes the path of a script in a folder of its own, and returns a result that doesn't depend on the spelling.
 
 
+class RefusalError(Exception):
+    """A subcommand has failed, with this output."""
+
+
 def daadkvs(subcommand, *arguments):
-    """Run a subcommand that must succeed, and return its stdout."""
+    """Run a subcommand, and return its stdout. Raises RefusalError."""
     command = [sys.executable, str(ROOT / "scripts" / "subcommands.py"), subcommand, *map(str, arguments)]
     done = forking.run(command, capture_output=True, timeout=LIMIT_SECONDS, check=False)
-    assert done.returncode == 0, done
+    if done.returncode:
+        raise RefusalError((done.stdout + done.stderr).decode())
     return done.stdout.decode()
 
 
@@ -197,6 +202,76 @@ def result_of(tmp_path_factory):
 @pytest.mark.parametrize("reader", [reader for readers in READERS.values() for reader in readers])
 def test_result_is_that_of_the_clean_script(reader, saved, result_of):
     assert result_of(reader, SAVED[saved]) == result_of(reader, CLEAN.encode())
+
+
+# -- versions, which is in the language but not among the store's commands ----------------------------------
+
+WITH_VERSIONS = "joinServer 0\njoinClient 5 0\nput 5 k v\nVERSIONS\u2002 00  k\n# After it.\nget 5 k\n"
+CLOCKS = "server 0 has the clock {S0: 1}\nk: v  {S0: 1}"
+
+
+@pytest.fixture
+def with_versions(tmp_path):
+    (script := tmp_path / "script.txt").write_text(WITH_VERSIONS, "utf-8")
+    return script
+
+
+@pytest.mark.long
+def test_versions_prints_the_same_wherever_it_runs(with_versions):
+    from support.terminal import Terminal
+
+    folder, printed = with_versions.parent, f"{CLOCKS}\nk:v\n"
+    assert f"k\n{CLOCKS}\n# After it." in daadkvs("run", "--show", with_versions)
+    daadkvs("many", "-o", folder, with_versions)
+    with Terminal(folder, stdout=folder / "typed") as terminal:
+        terminal.do(f"run {with_versions}")
+    assert (folder / "script.out").read_text() == (folder / "typed").read_text() == printed
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--json",)], ids=str)
+def test_report_lists_versions_with_its_output(options, with_versions):
+    folder = with_versions.parent
+    if options:
+        daadkvs("run", *options, f"--trace={folder}", f"--history={folder}/history", with_versions)
+        daadkvs(
+            "report", folder, "--script", with_versions, f"--history={folder}/history", "-o", folder / "report.html"
+        )
+    else:
+        daadkvs("lesson", with_versions, "-o", folder)  # this checks the history too
+    _, texts, answers, heading = script_in_report(folder / "report.html")
+    assert [*zip(texts, answers, strict=True)][2:] == [
+        ("put 5 k v", ""),
+        ("versions 0 k", CLOCKS),
+        ("# After it.", ""),
+        ("get 5 k", "k:v"),
+    ]
+    assert "not listed: line 4: versions" in heading
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("reader", "reason"),
+    [
+        (outcomes, "the analysis predicts only"),
+        *((reader, "not one of the nine") for reader in (replay, grade, autograder)),
+    ],
+)
+def test_versions_is_refused_where_output_is_predicted(reader, reason, with_versions):
+    with pytest.raises(RefusalError, match=f"line 4: versions: {reason}"):
+        reader(with_versions)
+
+
+@pytest.mark.long
+def test_play_refuses_only_the_line_with_versions(with_versions):
+    (temporary := with_versions.with_name("t")).mkdir()
+    with played(temporary, str(with_versions)) as process:
+        for _ in range(2):
+            process.until_done()
+            process.post("go-on")
+        entries = process.until_done()
+    assert entries[3]["error"].startswith("versions: this tool can't run it as a line of a script")
+    assert entries[5]["answer"] == "v"
 
 
 def test_pasted_lines_are_read_like_a_script(tmp_path):

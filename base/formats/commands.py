@@ -36,10 +36,12 @@ def is_command_name(name: object) -> TypeGuard[CommandName]:
 
 
 class UnsupportedCommandError(Exception):
-    """A tool has been given a command that someone has added to the store alone."""
+    """A tool has been given a command that it can't use, such as one that someone has added to the store alone."""
+
+    REASON = "the store has this command, but this tool doesn't know it"
 
     def __init__(self, name: str, where: str = "") -> None:
-        super().__init__(f"{where}{where and ': '}{name}: the store has this command, but this tool doesn't know it")
+        super().__init__(f"{where}{where and ': '}{name}: {self.REASON}")
 
 
 class Command(NamedTuple):

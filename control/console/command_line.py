@@ -192,7 +192,7 @@ def _help(parser: argparse.ArgumentParser) -> str:
     from control.console.output.help import SUMMARIES  # scripts start faster without it
 
     entries = {name: f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.ALL_COMMANDS}
-    commands = "\n".join(entries[name] for name in grammar.COMMANDS)
+    commands = "\n".join(entries[name] for name in grammar.SCRIPT_COMMANDS)
     interactive = "\n".join(entries[name] for name in grammar.INTERACTIVE_COMMANDS)
     parser.epilog = (
         f"example:\n  %(prog)s --show tour\n\n"

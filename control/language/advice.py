@@ -3,12 +3,12 @@
 import re
 
 from base.system.text import WHITESPACE_PATTERN, first_invisible
-from control.language.grammar import COMMANDS, INTERACTIVE_COMMANDS
+from control.language.grammar import INTERACTIVE_COMMANDS, SCRIPT_COMMANDS
 
 _INSPECTED_BYTES = 4096
 """How much of an invalid line is examined, so that a huge line is refused quickly."""
 
-_COMMAND = rb"(?i:" + b"|".join(name.encode() for name in COMMANDS) + rb")\b"
+_COMMAND = rb"(?i:" + b"|".join(name.encode() for name in SCRIPT_COMMANDS) + rb")\b"
 
 _PROMPT_ONLY = "it works only at the interactive prompt"
 

@@ -73,7 +73,10 @@ COMMANDS: dict[str, Syntax] = {
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
     "gossip": Syntax(2, ("from", "to")),
 }
-"""The commands of a script. This table drives parsing, usage errors, completion and the JSON form."""
+"""The commands of the store. This table drives parsing, usage errors, completion and the JSON form."""
+
+SCRIPT_COMMANDS = (*COMMANDS, "versions")
+"""The commands that a script may have."""
 
 InspectionName = Literal[
     "status", "versions", "printStore", "snapshot", "pauseGossip", "resumeGossip", "replayGossip", "repeatPull"
@@ -84,7 +87,10 @@ QUERIES = "status", "versions", "printStore"
 
 
 class Inspection(NamedTuple):
-    """An extra command of `--json`, which observes the cluster or controls its gossip. No history records it."""
+    """A request that observes the cluster or controls its gossip. No history records it.
+
+    A script may have `versions`. The others need `--json`.
+    """
 
     name: InspectionName
     ids: tuple[int, ...] = ()
@@ -93,16 +99,19 @@ class Inspection(NamedTuple):
     is_line: bool = False
     """Whether it counts as a line. Programs such as play send the others between the lines of a script."""
 
+    def to_command(self) -> Command:
+        """Return the name and the arguments as a `Command`, which is how a report lists a line."""
+        return Command(self.name, self.ids, self.key or b"")
+
 
 INTERACTIVE_COMMANDS = (
-    *("help", "status", "versions", "why", "run", "step"),
+    *("help", "status", "why", "run", "step"),
     *("pauseGossip", "resumeGossip", "report", "reset", "exit", "quit"),
 )
 """The interactive commands. They are unknown in a script."""
 
 PROMPT_ARGUMENTS = {
     "help": "[WORD]",
-    "versions": "ID [KEY]",
     "why": "[LINE]",
     "run": "[FILE]",
     "step": "[FILE]",
@@ -112,7 +121,7 @@ PROMPT_ARGUMENTS = {
 _PROGRAM_COMMANDS: dict[str, Syntax] = {
     **COMMANDS,
     "status": Syntax(0, ()),
-    "versions": Syntax(1, ("ID", "[KEY]"), optional=1),
+    "versions": Syntax(1, ("id", "[key]"), optional=1),
     "snapshot": Syntax(1, ("number",)),
     "pauseGossip": Syntax(0, ()),
     "resumeGossip": Syntax(0, ()),
@@ -121,18 +130,25 @@ _PROGRAM_COMMANDS: dict[str, Syntax] = {
 }
 """The commands that `--json` accepts."""
 
-ALL_COMMANDS = (*COMMANDS, *INTERACTIVE_COMMANDS)
+ALL_COMMANDS = (*SCRIPT_COMMANDS, *INTERACTIVE_COMMANDS)
 
 _MAX_TYPO_BYTES = 24
 """The longest unknown word for which similar commands are suggested."""
 
+_WAITING = re.compile(rb"(time\.)?(sleep|wait)(?![a-z])", re.IGNORECASE)
+"""How people try to wait for replication."""
+
 _NAMES = {name.lower().encode(): name for name in _PROGRAM_COMMANDS}
+
+
+def argument_names(name: str) -> tuple[str, ...]:
+    """Return the names of a command's arguments, the optional ones in brackets."""
+    return _PROGRAM_COMMANDS[name].words if name in _PROGRAM_COMMANDS else (*PROMPT_ARGUMENTS.get(name, "").split(),)
 
 
 def usage(name: str) -> str:
     """Return the usage of a command, for example `put clientId key value` or `why [LINE]`."""
-    words = _PROGRAM_COMMANDS[name].words if name in _PROGRAM_COMMANDS else PROMPT_ARGUMENTS.get(name, "").split()
-    return " ".join((name, *words))
+    return " ".join((name, *argument_names(name)))
 
 
 def data_field_names(name: str) -> tuple[str, ...]:
@@ -148,18 +164,24 @@ def leading_command(line: bytes) -> str | None:
     """Return the name of the command that a line starts with, in any letter case, or None."""
     word, _ = read_word(line)
     name = _NAMES.get(word.lower())
-    return name if name in COMMANDS else None
+    return name if name in SCRIPT_COMMANDS else None
+
+
+def parse_script_line(line: bytes) -> Command | Inspection | None:
+    """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError."""
+    return _parse_words(line, SCRIPT_COMMANDS)
 
 
 def parse(line: bytes) -> Command | None:
-    """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError."""
-    command = _parse_words(line, COMMANDS)
-    assert not isinstance(command, Inspection)
+    """Like `parse_script_line`, but for a tool that can't run `versions`, which is therefore a CommandError."""
+    command = parse_script_line(line)
+    if isinstance(command, Inspection):
+        raise CommandError(f"{command.name}: this tool can't run it as a line of a script, but `daadkvs run` can")
     return command
 
 
 def parse_for_programs(line: bytes) -> Command | Inspection | None:
-    """Like `parse`, but also allow the extras of `--json`: inspections, and commands as JSON objects."""
+    """Like `parse_script_line`, but also allow the extras of `--json`: inspections, and commands as JSON objects."""
     return _parse_json(line.strip(SPACE_OR_TAB)) if is_json(line) else _parse_words(line, _PROGRAM_COMMANDS)
 
 
@@ -234,6 +256,8 @@ def _normalize_shape(name: str, text: bytes) -> bytes:
 
 def unknown(word: bytes, names: Iterable[str]) -> str:
     """Build the error message for an unknown command, with suggestions from *names*."""
+    if _WAITING.match(word):
+        return f"unknown command: {printable(word)}; to replicate writes, use stabilize, or gossip FROM TO for one link"
     return f"unknown command: {printable(word)}{did_you_mean(word, names)}"
 
 
@@ -320,6 +344,14 @@ def format_command(command: Command) -> bytes:
         return command.line
     fields = dict(zip(names, map(to_text, data), strict=False))
     return from_text(json.dumps({"f": command.name, "ids": command.ids, **fields}, ensure_ascii=False))
+
+
+def format_inspection(inspection: Inspection) -> bytes:
+    """Like `format_command`, for an inspection that counts as a line."""
+    name, ids, key, _ = inspection
+    if key is None or _fits_on_line([key], key):
+        return inspection.to_command().line
+    return from_text(json.dumps({"f": name, "ids": ids, "key": to_text(key)}, ensure_ascii=False))
 
 
 def _fits_on_line(words: Iterable[bytes], last: bytes) -> bool:

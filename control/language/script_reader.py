@@ -20,7 +20,7 @@ class ScriptStep(NamedTuple):
     number: int = 0
     """The line number, or 0 for an inspection that does not count as a line."""
     text: bytes = b""
-    """The stripped line. It is kept only for `--json` and for errors, and only up to `MAX_LINE` bytes."""
+    """The stripped line. It is kept only for `--json`, inspections and errors, and only up to `MAX_LINE` bytes."""
     inspection: grammar.Inspection | None = None
 
 
@@ -28,7 +28,7 @@ def parse_step(line: bytes, where: str, number: int = 0, for_programs: bool = Fa
     """Parse a line. A syntax error is returned in the step, not raised."""
     text = line.strip(grammar.SPACE_OR_TAB) if len(line) <= grammar.MAX_LINE else b""
     try:
-        parsed = grammar.parse_for_programs(line) if for_programs else grammar.parse(line)
+        parsed = grammar.parse_for_programs(line) if for_programs else grammar.parse_script_line(line)
     except grammar.CommandError as error:
         return ScriptStep(where, None, str(error), number, text)
     if isinstance(parsed, grammar.Inspection):
@@ -120,4 +120,4 @@ class Script:
         if line[:1] in (b"", b"#") and not self._for_programs:
             return None
         step = parse_step(line, f"{self._name} {number}", number, self._for_programs)
-        return step if step.command or step.error or self._for_programs else None
+        return step if step.command or step.inspection or step.error or self._for_programs else None

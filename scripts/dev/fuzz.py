@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from base.formats.commands import COMMAND_NAMES, CommandName
+from base.formats.commands import CommandName
 from control.language import grammar, line_reader, script_reader
 from node.protocol.shaping import Shape
 
@@ -31,7 +31,7 @@ SMALL_READ_BYTES = (1, 7, 29, 60, 60)
 """Read sizes. As in the master, they never exceed the line limit."""
 
 ERROR = "error"
-ParseResult = grammar.Command | str | None
+ParsedLine = grammar.Command | grammar.Inspection | str
 
 
 # -- the grammar, once more ---------------------------------------------------------------------------------
@@ -55,6 +55,8 @@ _FORMS: dict[CommandName, tuple[str, ...]] = {
     "get": (_ID, _WORD),
 }
 
+_ALL_FORMS = (*_FORMS.items(), ("versions", (_ID,)), ("versions", (_ID, _WORD)))
+
 
 def _pattern(name: str, words: tuple[str, ...]) -> re.Pattern[str]:
     ids, text = words[: words.count(_ID)], words[words.count(_ID) :]
@@ -63,7 +65,7 @@ def _pattern(name: str, words: tuple[str, ...]) -> re.Pattern[str]:
     return re.compile(begin + end, re.DOTALL | re.IGNORECASE | re.ASCII)
 
 
-_GRAMMAR = {name: _pattern(name, words) for name, words in _FORMS.items()}
+_GRAMMAR = [(name, words.count(_ID), _pattern(name, words)) for name, words in _ALL_FORMS]
 
 _NOTHING = re.compile(f"{_BLANK}*(#.*)?", re.DOTALL)
 
@@ -76,19 +78,20 @@ _OTHER_FILES = re.compile(
 _BOM = b"\xef\xbb\xbf"
 
 
-def reference_parse(line: bytes) -> ParseResult:
+def reference_parse(line: bytes) -> ParsedLine | None:
     """Parse a line with the reference grammar into a command, None or ERROR."""
     text = line.decode("utf-8", "surrogateescape")
     if _NOTHING.fullmatch(text):
         return None
-    for name, pattern in _GRAMMAR.items():
+    for name, ids, pattern in _GRAMMAR:
         match = pattern.fullmatch(text)
         if match is None:
             continue
-        ids = _FORMS[name].count(_ID)
         key, value = [one.encode("utf-8", "surrogateescape") for one in (*match.groups()[ids:], "", "")[:2]]
         if len(line.strip(b" \t")) > grammar.MAX_LINE or len(key) > grammar.MAX_KEY or len(value) > grammar.MAX_VALUE:
             return ERROR
+        if name == "versions":
+            return grammar.Inspection("versions", (int(match[1]),), key or None, is_line=True)
         if name == "shapeConnection":
             try:
                 key = str(Shape.parse(re.sub("[ \t]+", " ", match[3]))).encode()
@@ -98,7 +101,7 @@ def reference_parse(line: bytes) -> ParseResult:
     return ERROR
 
 
-def reference_parse_stream(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
+def reference_parse_stream(stream: bytes) -> list[tuple[int, ParsedLine]]:
     """Parse a stream with the reference grammar into (line number, command or ERROR) pairs."""
     found = []
     for number, line in enumerate(re.split(rb"\r\n|\r|\n", stream), 1):
@@ -113,18 +116,19 @@ def reference_parse_stream(stream: bytes) -> list[tuple[int, grammar.Command | s
 # -- what the master makes of it ----------------------------------------------------------------------------
 
 
-def master_parse_stream(stream: bytes, read_bytes: int) -> list[tuple[int, grammar.Command | str]]:
+def master_parse_stream(stream: bytes, read_bytes: int) -> list[tuple[int, ParsedLine]]:
     """Parse a stream with the master's reader, into the same form as `reference_parse_stream`."""
     with patch.object(line_reader, "READ_BYTES", read_bytes), tempfile.TemporaryFile() as file:
         file.write(stream)
         file.seek(0)
         reader = script_reader.Script(file.fileno(), "line")
-        found: list[tuple[int, grammar.Command | str]] = []
+        found: list[tuple[int, ParsedLine]] = []
         while (step := reader.next()) is not None:
             number = int(step.where.removeprefix("line "))
-            if step.command is None and not (step.error.isprintable() and 0 < len(step.error) < 200):
+            parsed = step.command or step.inspection
+            if parsed is None and not (step.error.isprintable() and 0 < len(step.error) < 200):
                 raise AssertionError(step.error)
-            found.append((number, step.command or ERROR))
+            found.append((number, parsed or ERROR))
         return found
 
 
@@ -182,11 +186,11 @@ def random_line(rng: random.Random) -> bytes:
 
 def _parts(rng: random.Random) -> list[bytes]:
     choice, chance = rng.choice, rng.random
-    command = choice(COMMAND_NAMES)
+    command, words = choice(_ALL_FORMS)
     name = command.encode()
-    ids = _FORMS[command].count(_ID)
+    ids = words.count(_ID)
     parts = [choice(_WHITESPACE) if chance() < 0.1 else b"", name]
-    others = len(_FORMS[command]) - ids + choice((0,) * 12 + (1, -1, 2))
+    others = len(words) - ids + choice((0,) * 12 + (1, -1, 2))
     for number in range(ids + max(0, others)):
         parts.append(choice(_WHITESPACE if chance() < 0.97 else _ODD_WHITESPACE))
         if number < ids:

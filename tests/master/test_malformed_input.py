@@ -37,7 +37,8 @@ def mixed_script(random: Random, count: int) -> tuple[bytes, bytes, list[int]]:
         line = good if random.random() < 0.4 else fuzz.random_line(random)
         line = line.replace(b"\r", b"")
         meant = fuzz.reference_parse(line.rstrip(b"\x1a"))
-        if isinstance(meant, grammar.Command) and not (meant.name in ("put", "get") and meant.ids[0] in (7, 12)):
+        is_valid = isinstance(meant, grammar.Command | grammar.Inspection)
+        if is_valid and not (meant.name in ("put", "get") and meant.ids[0] in (7, 12)):
             continue  # whether it fails would depend on the cluster's state
         lines.append(line)
         if meant == fuzz.ERROR:

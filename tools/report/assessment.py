@@ -105,7 +105,7 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any]:
     Raises OSError, NotTextError, or MismatchError if the run executed a different script.
     """
     from checking.outcomes.analysis import outcomes
-    from checking.outcomes.plan import check_line_count
+    from checking.outcomes.plan import UnpredictableLineError, check_line_count
     from checking.outcomes.render import answers_text, qualified_heading
 
     source = read_file(script)
@@ -120,7 +120,10 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any]:
     if len(ran) > MAX_COMMANDS:
         reason = f"the script has {len(ran):,} commands, and the limit is {MAX_COMMANDS}"
         return {"heading": f"Other possible outputs are not listed: {reason}. Try daadkvs outcomes.", "lines": []}
-    found = outcomes(source, gossip=timeline.has_gossip, steps=COUNTING_STEPS)
+    try:
+        found = outcomes(source, gossip=timeline.has_gossip, steps=COUNTING_STEPS)
+    except UnpredictableLineError as error:
+        return {"heading": f"Other possible outputs are not listed: {error}.", "lines": []}
     lines = [
         {"event": ran[answers.line].event, "line": answers.line, "text": answers_text(answers)}
         for answers in found.lines
@@ -137,9 +140,10 @@ def _is_source_of(source: bytes, line: ScriptLine) -> bool:
     if line.command is None or line.command.line == stripped(source):
         return True
     try:
-        return grammar.parse_for_programs(source) == line.command
+        parsed = grammar.parse_for_programs(source)
     except grammar.CommandError:
         return False
+    return (parsed.to_command() if isinstance(parsed, grammar.Inspection) else parsed) == line.command
 
 
 def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, ScriptLine]) -> list[ScriptLine]:

@@ -95,6 +95,9 @@ class _Narrator:
 
     def _describe_command(self, command: Command) -> str:
         ids = command.ids
+        if command.name == "versions":
+            of_key = f" of {format_key(command.key)}" if command.key else ""
+            return f"prints the clock of {self._name_of_id(ids[0])}, and its versions{of_key}"
         match command.known_name:
             case "joinServer":
                 return f"starts server {ids[0]}"

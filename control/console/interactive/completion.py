@@ -89,17 +89,12 @@ def remember_key(keys: dict[str, None], key: str) -> None:
 def suggestions(complete: list[str], overview: Overview, keys: Iterable[str]) -> list[Suggestion]:
     """Suggest the next word after the *complete* ones. *keys* are the keys written so far."""
     if not complete:
-        commands = [Suggestion(name, SUMMARIES[name], bool(form.words)) for name, form in grammar.COMMANDS.items()]
-        return commands + [
-            Suggestion(name, SUMMARIES[name], name in grammar.PROMPT_ARGUMENTS) for name in grammar.INTERACTIVE_COMMANDS
-        ]
+        return [Suggestion(name, SUMMARIES[name], bool(grammar.argument_names(name))) for name in grammar.ALL_COMMANDS]
     name, given = _canonical_name(complete[0]), complete[1:]
     if name == "help" and not given:
         commands = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_COMMANDS]
         return commands + [Suggestion(word, topic.summary) for word, topic in TOPICS.items()]
-    words = grammar.COMMANDS[name].words if name in grammar.COMMANDS else ()
-    if name == "versions":
-        words = ("id", "key")
+    words = grammar.argument_names(name) if name in grammar.SCRIPT_COMMANDS else ()
     if len(given) >= len(words):
         return []
     has_more = len(given) + 1 < len(words)
@@ -107,7 +102,7 @@ def suggestions(complete: list[str], overview: Overview, keys: Iterable[str]) ->
     if wanted in ID_ARGUMENTS:
         candidates = _candidate_ids(name, wanted, given, overview)
         return [Suggestion(str(node_id), _kind(node_id, overview), has_more) for node_id in candidates]
-    return [Suggestion(key, "", has_more) for key in keys] if wanted == "key" else []
+    return [Suggestion(key, "", has_more) for key in keys] if wanted in ("key", "[key]") else []
 
 
 def _canonical_name(word: str) -> str:
@@ -173,12 +168,12 @@ def hint(text: str) -> list[Hint]:
         return []
     name = _canonical_name(first)
     if name in grammar.INTERACTIVE_COMMANDS:
-        missing = grammar.PROMPT_ARGUMENTS.get(name, "").split()[len(given) - 1 :] if given and not typed else []
+        missing = grammar.argument_names(name)[len(given) - 1 :] if given and not typed else ()
         return [Hint(f" {word}") if index else Hint(word, True) for index, word in enumerate(missing)]
-    if name not in grammar.COMMANDS:
+    if name not in grammar.SCRIPT_COMMANDS:
         # Until a space follows, the word may still become a command name.
         return [Hint("  " + grammar.unknown(name.encode("utf-8", "replace"), grammar.ALL_COMMANDS))] if given else []
-    words = grammar.COMMANDS[name].words
+    words = grammar.argument_names(name)
     if "key" in words and len(given) > 1 and is_quoted(given[1]):
         return [Hint(f"  {QUOTED_KEY_HINT}")]
     if len(given) > len(words):

@@ -42,7 +42,7 @@ from control.console.output.help import TOPIC_ALIASES, TOPICS, help_index, help_
 from control.console.output.progress import WaitIndicator
 from control.console.output.streams import hidden_when_writing
 from control.console.output.text_output import PromptOutput, coloured
-from control.console.output.versions import versions_to_lines
+from control.console.output.versions import ask_versions
 from control.console.runners.command_runner import CommandRunner
 from control.language import grammar
 from control.language.line_reader import CUT_LINE
@@ -84,7 +84,9 @@ GOSSIP_NOTICES = {
 }
 GOSSIP_OFF_NOTICE = "(gossip is off, because of --gossip-interval 0)"
 
-_INTERACTIVE_NAMES = {name.lower(): name for name in grammar.INTERACTIVE_COMMANDS}
+_INTERACTIVE_NAMES = {name.lower(): name for name in (*grammar.INTERACTIVE_COMMANDS, "versions")}
+"""A typed `versions` is among them, since it writes to the terminal, and with timestamps."""
+
 _SEPARATOR = re.compile("[ \t]+")
 
 
@@ -312,8 +314,8 @@ class Prompt:
         if name in FILE_COMMANDS:
             words = [unquote_file_name(rest)] if rest else []
         if name == "versions":
-            words = [rest]  # the grammar checks them, as for --json
-        if len(words) > (1 if name in grammar.PROMPT_ARGUMENTS else 0):
+            words = [rest]  # the grammar checks them, as in a script
+        if len(words) > len(grammar.argument_names(name)):
             self._runner.error(f"{name}: wrong number of arguments; usage: {grammar.usage(name)}")
             return True
         if name in ("exit", "quit"):
@@ -364,17 +366,17 @@ class Prompt:
 
     def _versions(self, arguments: str) -> None:
         self._runner.attribute_errors_to("versions")
-        step = parse_step(from_text(f"versions {arguments}"), "", for_programs=True)
+        step = parse_step(from_text(f"versions {arguments}"), "")
         if step.inspection is None:
             self._runner.error(step.error)
             return
         try:
             with self._indicating_wait():
-                lines = versions_to_lines(self._runner.cluster, step.inspection.ids[0], step.inspection.key)
+                found = ask_versions(self._runner.cluster, step.inspection)
         except grammar.CommandError as error:
             self._runner.error(f"versions: {error}")
         else:
-            for chunk in self._until_interrupted(f"{line}\n" for line in lines):
+            for chunk in self._until_interrupted(f"{line}\n" for line in found.lines(with_timestamps=True)):
                 self.show(chunk)
 
     def _why(self, line: str = "") -> None:

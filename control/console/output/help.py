@@ -19,9 +19,9 @@ SUMMARIES = {
     "get": "print key:value, key:ERR_KEY or key:ERR_DEP",
     "shapeConnection": "add delay and loss to a link (an extension)",
     "gossip": "have server TO pull once from FROM (an extension)",
+    "versions": "show a server's or client's clock and versions",
     "help": "explain a command or a topic",
     "status": "show servers, links, clients and missing writes",
-    "versions": "show a server's or client's clock and versions",
     "why": "explain the last get, or the get in line LINE",
     "run": "run a script, showing each line",
     "step": "step through a script: Enter runs, Esc pauses",
@@ -152,7 +152,8 @@ PAGES = {
         see_also=("clocks", "status", "printStore"),
         details="It is read-only. For a server, it shows the siblings of each key, the winner first. For a client, it "
         "shows the version that it last wrote or read of each key. In a clock such as {S0: 2, S1′: 1}, S0 is server 0, "
-        "and S1′ is server 1 after its first restart. Long values are cut, unless a KEY is given.",
+        "and S1′ is server 1 after its first restart. Long values are cut, unless a KEY is given. In a script, it "
+        "prints to stdout, without the timestamps.",
     ),
     "why": CommandHelp(
         example=("why", "why 9"),

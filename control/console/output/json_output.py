@@ -9,6 +9,7 @@ import json
 import time
 from typing import Any, assert_never
 
+from base.diagnostics import tracing
 from base.formats.commands import Command
 from base.formats.messages import (
     CommandOutcome,
@@ -27,7 +28,7 @@ from control.console.output.snapshots import SnapshotTracker
 from control.console.output.status import count_missing
 from control.console.output.streams import OutputClosedError, write_to_stream
 from control.console.output.text_output import TrackedOutput
-from control.console.output.versions import versions_to_json
+from control.console.output.versions import ask_versions
 from control.language.grammar import QUERIES, Inspection, UncertainPutError, data_field_names
 from control.language.script_reader import ScriptStep
 from control.membership import Overview
@@ -91,7 +92,10 @@ class JsonOutput(TrackedOutput):
             case "status":
                 self._reply(step, {"status": _status(cluster.inspector.status())})
             case "versions":
-                self._reply(step, versions_to_json(cluster, inspection.ids[0], inspection.key))
+                found = ask_versions(cluster, inspection)
+                self._reply(step, found.to_json())
+                if inspection.is_line and tracing.on:  # a trace has what a plain script would print
+                    self.append(found.printed())
             case "printStore":
                 store = cluster.execute(Command("printStore", inspection.ids))
                 assert isinstance(store, Store)

@@ -58,6 +58,12 @@ class TextOutput:
         """Buffer the answer to a successful command."""
         self._chunks += printed(command, outcome)
 
+    def inspect(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
+        """Execute an inspection and buffer its answer. A plain script has only `versions`. Raises CommandError."""
+        from control.console.output.versions import ask_versions  # other scripts start faster without it
+
+        self._chunks += ask_versions(cluster, inspection).printed()
+
     def append(self, chunks: list[bytes]) -> None:
         """Buffer output that is already formatted."""
         self._chunks += chunks
@@ -102,9 +108,6 @@ class TextOutput:
 
     def end_file(self) -> None:
         """Note that the last line of the script has run."""
-
-    def inspect(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
-        """Execute and answer an extra command of `--json`. Raises CommandError."""
 
     def skip(self, step: ScriptStep) -> None:
         """Answer a blank line or a comment."""

@@ -2,27 +2,63 @@
 
 from collections.abc import Iterable, Iterator
 from itertools import chain, groupby
-from typing import Any
+from typing import Any, NamedTuple
 
 from base.formats.limits import MAX_VALUE
 from base.formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
 from base.system.display import SHOWN_BYTES
 from base.system.text import to_text
 from control.cluster import Cluster
+from control.language.grammar import Inspection
 from control.why.explain import format_key, format_value
 from vector_clock import Replica, VectorClock, Version, clock_of
 
 RESTART_MARKS = ("", "′", "″", "‴")
 
 
-def versions_to_json(cluster: Cluster, node_id: int, key: bytes | None) -> dict[str, Any]:
-    """Return the fields `clock` and `versions`, for one key or for all. Raises CommandError."""
-    found = cluster.inspector.versions(node_id, key)
-    if isinstance(found, SessionState):
-        versions = [version_to_json(*item) for item in sorted(found.versions.items())]
-    else:
-        versions = [version_to_json(one.key, one.version) | {"value": to_text(one.value)} for one in _siblings(found)]
-    return {"clock": clock_to_json(found.clock), "versions": versions}
+class NodeVersions(NamedTuple):
+    """The answer to `versions`."""
+
+    node_id: int
+    key: bytes | None
+    state: ServerChanges | SessionState
+    started: list[Replica]
+    """The incarnations that have started in this run."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields `clock` and `versions`."""
+        state = self.state
+        if isinstance(state, SessionState):
+            versions = [version_to_json(*item) for item in sorted(state.versions.items())]
+        else:
+            versions = [
+                version_to_json(one.key, one.version) | {"value": to_text(one.value)} for one in _siblings(state)
+            ]
+        return {"clock": clock_to_json(state.clock), "versions": versions}
+
+    def lines(self, with_timestamps: bool) -> Iterator[str]:
+        """Return the lines of text, which are formatted lazily."""
+        node_id, key, state, started = self
+        notation = _Notation([*started, *(dot.replica for dot in state.clock.entries)], with_timestamps)
+        of_key = "" if key is None else f" for {format_key(key)}"
+        lines: Iterator[str]
+        if isinstance(state, SessionState):
+            lines = (f"{format_key(one)}: {notation.version(seen)}" for one, seen in sorted(state.versions.items()))
+            kind, nothing = "client", f"(it remembers no version{of_key})"
+        else:
+            lines = _server_lines(state, notation, SHOWN_BYTES if key is None else MAX_VALUE)
+            kind, nothing = "server", f"(it holds no value{of_key})"
+        return chain([f"{kind} {node_id} has the clock {notation.clock(state.clock)}", next(lines, nothing)], lines)
+
+    def printed(self) -> list[bytes]:
+        """Return what a script prints. That has no timestamps, since they differ between any two runs."""
+        return [f"{line}\n".encode() for line in self.lines(with_timestamps=False)]
+
+
+def ask_versions(cluster: Cluster, request: Inspection) -> NodeVersions:
+    """Ask a server or client for its versions, of one key or of all. Raises CommandError."""
+    (node_id,), key = request.ids, request.key
+    return NodeVersions(node_id, key, cluster.inspector.versions(node_id, key), cluster.launcher.started)
 
 
 def version_to_json(key: bytes, version: Version) -> dict[str, Any]:
@@ -43,21 +79,6 @@ def _siblings(found: ServerChanges) -> list[BriefWrite]:
 # -- text --------------------------------------------------------------------------------------------------
 
 
-def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> Iterator[str]:
-    """Return the lines for the prompt, for one key or for all. They are formatted lazily. Raises CommandError."""
-    found = cluster.inspector.versions(node_id, key)
-    notation = _Notation([*cluster.launcher.started, *(dot.replica for dot in found.clock.entries)])
-    of_key = "" if key is None else f" for {format_key(key)}"
-    lines: Iterator[str]
-    if isinstance(found, SessionState):
-        lines = (f"{format_key(one)}: {notation.version(version)}" for one, version in sorted(found.versions.items()))
-        kind, nothing = "client", f"(it remembers no version{of_key})"
-    else:
-        lines = _server_lines(found, notation, SHOWN_BYTES if key is None else MAX_VALUE)
-        kind, nothing = "server", f"(it holds no value{of_key})"
-    return chain([f"{kind} {node_id} has the clock {notation.clock(found.clock)}", next(lines, nothing)], lines)
-
-
 def _server_lines(found: ServerChanges, notation: _Notation, max_value_bytes: int) -> Iterator[str]:
     for key, group in groupby(_siblings(found), lambda write: write.key):
         winner, *losers = (
@@ -74,8 +95,9 @@ def _server_lines(found: ServerChanges, notation: _Notation, max_value_bytes: in
 class _Notation:
     """Writes clocks as {S0: 2, S1: 1, S1′: 3}, with the marks for restarts that play uses."""
 
-    def __init__(self, replicas: Iterable[Replica]) -> None:
+    def __init__(self, replicas: Iterable[Replica], with_timestamps: bool) -> None:
         """Prepare for clocks whose entries all belong to these *replicas*."""
+        self._with_timestamps = with_timestamps
         self._names: dict[Replica, str] = {}
         for server, incarnations in groupby(sorted({*replicas}), lambda replica: replica.server):
             for restarts, replica in enumerate(incarnations):
@@ -86,4 +108,5 @@ class _Notation:
         return "{" + ", ".join(f"{self._names[replica]}: {counter}" for replica, counter in clock.entries) + "}"
 
     def version(self, version: Version) -> str:
-        return f"{self.clock(clock_of(version))}  timestamp {version.timestamp}"
+        clock = self.clock(clock_of(version))
+        return f"{clock}  timestamp {version.timestamp}" if self._with_timestamps else clock

@@ -132,10 +132,13 @@ class CommandRunner:
     def _inspect(self, step: ScriptStep, inspection: grammar.Inspection) -> None:
         if not inspection.is_line:
             self.attribute_errors_to("")
+        elif inspection.name == "versions" and tracing.on:
+            trace_events.record_command(step)
         try:
             self.output.inspect(step, inspection, self.cluster)
         except grammar.CommandError as error:
-            self.error(str(error))
+            self.failed = True
+            self.output.fail(str(error), self._trace_problem("error", self._command_name, str(error), error.cause))
         except Exception as error:
             self.internal_error(inspection.name, error)
 

@@ -32,7 +32,7 @@ printStore 0
         (CLEAN.replace("joinServer", "daadkvs> joinServer"), "remove the prompt"),
         (CLEAN.replace("joinServer 0\n", "joinServer 0; "), "each command needs a line of its own"),
         (CLEAN + "status\nexit\n", "it works only at the interactive prompt"),
-        (CLEAN + "versions 0\nwhy 6\n", "it works only at the interactive prompt"),
+        (CLEAN + "versions 0 colour # all\n", "a comment needs a line of its own"),
     ],
 )
 def test_hint_is_given_once(changed: str, advice: str) -> None:
@@ -43,8 +43,8 @@ def test_hint_is_given_once(changed: str, advice: str) -> None:
 
 
 def test_no_hint_about_the_prompt_with_json() -> None:
-    printed = run("versions x\n", "--json").stdout
-    assert (b"not an id" in printed, b"prompt" in printed) == (True, False)
+    printed = run("status x\n", "--json").stdout
+    assert (b"wrong number" in printed, b"prompt" in printed) == (True, False)
 
 
 @pytest.mark.parametrize("padding", ["", PADDING], ids=["alone", "batched"])

@@ -76,6 +76,12 @@ def test_set_suggests_put_and_not_reset() -> None:
     assert grammar.unknown(b"SET", grammar.ALL_COMMANDS) == "unknown command: SET; did you mean put?"
 
 
+@pytest.mark.parametrize("line", [b"sleep 1", b"WAIT", b"sleep(0.5)", b"time.sleep(2)"])
+def test_waiting_points_to_replication(line: bytes) -> None:
+    assert "use stabilize, or gossip" in error_of(line)
+    assert "stabilize" not in error_of(b"waiter 1")
+
+
 def test_interactive_commands_not_suggested() -> None:
     assert grammar.unknown(b"statsu", grammar.ALL_COMMANDS) == "unknown command: statsu; did you mean status?"
     assert error_of(b"statsu") == "unknown command: statsu"

@@ -22,7 +22,7 @@ from base.system.output_file import write_file
 from base.system.text import NotTextError, TooLargeError, clean, read_file
 from base.system.user_errors import MultilineError
 from checking.outcomes.plan import make_plan
-from control.language.grammar import CommandError, parse
+from control.language.grammar import CommandError, Inspection, parse_script_line
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
 from tools.grading.judging.expected import GUARANTEES_ADVICE, ExpectationError, allowed_by_output, allowed_by_plan
@@ -140,7 +140,7 @@ def _has_commands(path: Path) -> bool:
         return True
     for line in lines:
         try:
-            if parse(line) is not None:
+            if parse_script_line(line) is not None:
                 return True
         except CommandError:
             pass
@@ -311,18 +311,21 @@ def _is_question(command: Command) -> bool:
 
 
 def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int, str]]:
-    """Return the commands and the syntax errors of a script, by line number."""
+    """Return the commands and the syntax errors of a script, by line number. Raises ExpectationError."""
     commands, errors = {}, {}
     for number, line in enumerate(lines, 1):
         try:
-            command = parse(line)
+            command = parse_script_line(line)
         except CommandError as error:
             errors[number] = str(error)
             continue
         if command is None:
             continue
+        refusal = f"{command.name}: not one of the nine commands that every program must support"
+        if isinstance(command, Inspection):  # it prints, so it can't pass for an intended error
+            raise ExpectationError(f"line {number}: {refusal}")
         if command.name not in STANDARD_NAMES:
-            errors[number] = f"{command.name}: not one of the nine commands that every program must support"
+            errors[number] = refusal
         else:
             commands[number] = command
     return commands, errors

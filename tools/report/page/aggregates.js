@@ -21,7 +21,7 @@ const PARTS = [
   ["started", "start", "starts"],
   ["error", "error", "errors"],
 ];
-const DATA_COMMANDS = ["put", "get", "stabilize", "gossip", "printStore"]; // they change no process and no link
+const DATA_COMMANDS = ["put", "get", "stabilize", "gossip", "printStore", "versions"]; // they change no process or link
 
 /** Returns whether a number of marks is too large to draw individually within a height. */
 export function isCrowded(marks, height) {

@@ -67,19 +67,11 @@ def test_hint_never_raises(text: str) -> None:
 
 
 def test_hint_of_interactive_commands() -> None:
-    lines = ("versions", "versions ", "versions 0 ", "versions 0 k ", "why ", "why 1 ", "status ")
-    assert ["".join(part.text for part in hint(line)) for line in lines] == [
-        "",
-        "ID [KEY]",
-        "[KEY]",
-        "",
-        "[LINE]",
-        "",
-        "",
-    ]
+    lines = ("why", "why ", "why 1 ", "status ")
+    assert ["".join(part.text for part in hint(line)) for line in lines] == ["", "[LINE]", "", ""]
 
 
-@pytest.mark.parametrize("name", grammar.COMMANDS)
+@pytest.mark.parametrize("name", grammar.SCRIPT_COMMANDS)
 def test_hint_completes_usage(name: str) -> None:
     words = grammar.usage(name).split()
     for count in range(1, len(words) + 1):

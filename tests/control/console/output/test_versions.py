@@ -1,9 +1,10 @@
-"""The command `versions`, at the prompt and with `--json`."""
+"""The command `versions`, at the prompt, in a script and with `--json`."""
 
 import re
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING, run_batched
 from support.programs import objects_of
 from support.terminal import CTRL_C, Terminal, freeze
 
@@ -36,7 +37,7 @@ def test_at_the_prompt(tmp_path: Path) -> None:
         assert versions("7") == ["error: versions: there is no server or client 7"]
         assert versions("x")[0].startswith("error: versions: not an id: x")
         for arguments in ("", "0 a b"):
-            assert versions(arguments) == ["error: versions: wrong number of arguments; usage: versions ID [KEY]"]
+            assert versions(arguments) == ["error: versions: wrong number of arguments; usage: versions id [key]"]
 
 
 @pytest.mark.long
@@ -104,6 +105,25 @@ def test_as_json() -> None:
     assert snapshot["siblings"][0] == {"id": 0, "versions": [version | {"size": 4} for version in cart["versions"]]}
 
 
-def test_unknown_in_a_script() -> None:
-    (error,) = run("versions 0\n").errors
-    assert error.startswith("error: line 1: unknown command: versions")
+def test_in_a_script() -> None:
+    result = run(CONFLICT.encode() + b"versions 0\nversions 7\nput 5 k \xff\x1b\nversions 5 k\nversions 0 k\n")
+    assert result.stdout.decode().splitlines() == [
+        "server 0 has the clock {S0: 1, S1: 1}",
+        "cart: a conflict of 2 siblings",
+        "  wins   eggs  {S1: 1}",
+        "  loses  milk  {S0: 1}",
+        "client 5 has the clock {S0: 2, S1: 1}",
+        "k: {S0: 2, S1: 1}",
+        "server 0 has the clock {S0: 2, S1: 1}",
+        r"k: \xff\x1b  {S0: 2, S1: 1}",
+    ]
+    assert (result.errors, result.status) == (["error: line 9: versions: there is no server or client 7"], 1)
+
+
+@pytest.mark.long
+def test_sees_the_batch_before_it_and_not_the_next(tmp_path: Path) -> None:
+    """The second run restarts the server, so its puts count under a new incarnation."""
+    script = PADDING + "joinServer 0\njoinClient 5 0\n" + "put 5 k a\nput 5 k b\nversions 0\n" * 2
+    for clock in ("{S0: %d}", "{S0: 4, S0′: %d}"):
+        result = run_batched(script, f"--data-dir={tmp_path}")
+        assert result.stdout.decode() == f"server 0 has the clock {clock}\nk: b  {clock}\n" * 2 % (2, 2, 4, 4)
