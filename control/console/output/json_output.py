@@ -61,7 +61,7 @@ class JsonOutput(TrackedOutput):
     def begin_step(self, step: ScriptStep) -> None:
         self._step_start = time.monotonic_ns()
         super().begin_step(step)
-        if step.inspection and step.inspection.name not in QUERIES:  # their replies and errors name no line
+        if step.inspection and step.inspection.name not in QUERIES:  # their replies and events name no line
             self._step = None
 
     # -- replies -------------------------------------------------------------------------------------------
@@ -88,6 +88,13 @@ class JsonOutput(TrackedOutput):
         self._add_timed(fields, now)
 
     def inspect(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
+        try:
+            self._answer_inspection(step, inspection, cluster)
+        except Exception:
+            self._step = step  # the error is the reply; without a line, it would concern the whole run
+            raise
+
+    def _answer_inspection(self, step: ScriptStep, inspection: Inspection, cluster: Cluster) -> None:
         match inspection.name:
             case "status":
                 self._reply(step, {"status": _status(cluster.inspector.status())})
@@ -112,27 +119,23 @@ class JsonOutput(TrackedOutput):
 
     def _snapshot(self, cluster: Cluster, since: int) -> None:
         fields: dict[str, Any] = {"type": "snapshot", "number": self._snapshots.number + 1}
-        try:
-            if why := self._explain_answer():
-                fields["why"] = why
-            fields |= self._snapshots.take(cluster, since)
-            for store in fields.get("stores", ()) if cluster.inspector.gossiped_until() else ():
-                for key, _, timestamp, _ in store["entries"]:
-                    self.tracker.shown(store["id"], from_text(key), timestamp)
-        finally:  # the caller waits for a reply, even after an internal error
-            self._add_timed(fields)
+        if why := self._explain_answer():
+            fields["why"] = why
+        fields |= self._snapshots.take(cluster, since)
+        for store in fields.get("stores", ()) if cluster.inspector.gossiped_until() else ():
+            for key, _, timestamp, _ in store["entries"]:
+                self.tracker.shown(store["id"], from_text(key), timestamp)
+        self._add_timed(fields)
 
     def _control_gossip(self, cluster: Cluster, request: Inspection) -> None:
         self._snapshots.note_failure()  # gossip may have changed any store since the last snapshot
-        try:
-            if request.name == "resumeGossip":
-                cluster.resume_gossip()
-            elif request.name == "repeatPull":
-                cluster.repeat_pull(*request.ids)
-            else:
-                cluster.pause_gossip("paused" if request.name == "pauseGossip" else "replayed")
-        finally:  # as for a snapshot
-            self._add_timed({"type": "gossip", "paused": cluster.gossip != "running"})
+        if request.name == "resumeGossip":
+            cluster.resume_gossip()
+        elif request.name == "repeatPull":
+            cluster.repeat_pull(*request.ids)
+        else:
+            cluster.pause_gossip("paused" if request.name == "pauseGossip" else "replayed")
+        self._add_timed({"type": "gossip", "paused": cluster.gossip != "running"})
 
     def skip(self, step: ScriptStep) -> None:
         self._add_timed(self._reply_fields(step, "skipped"))

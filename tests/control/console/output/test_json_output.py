@@ -7,9 +7,10 @@ import select
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
+from itertools import product
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, get_args
 
 import jsonschema
 import pytest
@@ -18,6 +19,7 @@ from support.errors import died, not_running, timed_out
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
 
 from base.diagnostics.tracing import read_run
+from control.language.grammar import ALL_COMMANDS, InspectionName
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
 from scripts.dev.random_scripts import random_script
 from tools.report.builder import build_timeline
@@ -131,6 +133,28 @@ def test_one_reply_per_line() -> None:
         (None, "status: wrong number of arguments; usage: status"),
         (None, "unknown command: help; it works only at the interactive prompt"),
     ]
+
+
+def every_request() -> Iterator[str]:
+    """Yield each command with arguments that fit and that don't, as a line and as an object."""
+    for name in (*ALL_COMMANDS, *get_args(InspectionName)):
+        for arguments in ("", "0", "9", "x", "0 1", "9 0", "0 k", "5 k", "5 k v", "0 1 0ms"):
+            yield f"{name} {arguments}"
+        for ids, more in product(([], [0], [9], [1, 0]), ({}, {"key": "k"}, {"line": False})):
+            yield json.dumps({"f": name, "ids": ids, **more})
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("interval", ["0", "3600"])
+def test_every_request_gets_one_reply(interval: str) -> None:
+    """A comment follows each request, so a reply too many or too few shifts all later ones."""
+    requests = ["joinServer 1", "joinClient 5 1", "repeatPull 0 1", *every_request(), "{", "\x00"]
+    result = run("".join(f"{line}\n#\n" for line in requests), "--json", f"--gossip-interval={interval}")
+    _, *replies = objects_of(result.stdout)
+    assert [reply["type"] == "skipped" for reply in replies] == [False, True] * len(requests)
+    assert {reply["type"] for reply in replies} == {"ok", "error", "skipped", "snapshot", "gossip"}
+    assert [replies[4][name] for name in ("type", "line", "f")] == ["error", 0, "repeatPull"]
+    assert all("line" in reply for reply in replies if reply["type"] == "error")  # or it would concern the whole run
 
 
 @pytest.mark.long
