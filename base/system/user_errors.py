@@ -4,6 +4,7 @@ This module uses only the standard library, because `cleanup` and the Gradescope
 """
 
 import argparse
+import sys
 from typing import NoReturn
 
 from base.system.display import printable
@@ -12,8 +13,15 @@ MAX_MESSAGE_LENGTH = 1000
 
 
 def escape_message(message: str) -> str:
-    """Escape a message's newlines and other control characters, and shorten it to `MAX_MESSAGE_LENGTH`."""
-    return printable(message, MAX_MESSAGE_LENGTH)
+    """Escape a message's newlines and other unprintable characters, and shorten it to `MAX_MESSAGE_LENGTH`.
+
+    This cuts the middle, because the cause usually follows a long name.
+    """
+    text = printable(message, sys.maxsize)
+    if len(text) <= MAX_MESSAGE_LENGTH:
+        return text
+    half = (MAX_MESSAGE_LENGTH - len("...")) // 2
+    return f"{text[:half]}...{text[-half:]}"
 
 
 class MultilineError(Exception):

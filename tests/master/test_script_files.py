@@ -51,7 +51,7 @@ def test_control_characters_in_name(tmp_path: Path, missing: bool) -> None:
     result = run("", str(script))
     assert (result.stdout, result.status) == (b"", 2 if missing else 1)
     (error,) = result.errors
-    assert error.startswith(f"error: {tmp_path}/one\\x0atwo\\x1b[2J: ")
+    assert error.startswith(f"error: {tmp_path}/one\\ntwo\\x1b[2J: ")
 
 
 @pytest.mark.long

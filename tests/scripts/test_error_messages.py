@@ -12,8 +12,8 @@ from scripts.subcommands import PROGRAMS
 
 pytestmark = pytest.mark.long
 
-NAME = "one\ntwo\x1b[2J\x9b"
-SHOWN = "two\\x1b[2J\\x9b"
+NAME = "one\ntwo\x1b[2J\x9b\u202e"
+SHOWN = "\\ntwo\\x1b[2J\\x9b\\u202e"
 
 BAD_FILES = {
     "run": [f"{NAME}/missing"],
@@ -45,7 +45,7 @@ def errors_of(folder: Path, *arguments: str) -> list[str]:
 def assert_is_escaped(line: str) -> None:
     assert line.isprintable()
     assert "error: " in line
-    assert SHOWN in line.partition("one\\")[2]
+    assert f"one{SHOWN}" in line
 
 
 @pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - WITHOUT_FILES))
@@ -54,6 +54,12 @@ def test_file_name_stays_on_one_line(program: str, tmp_path: Path) -> None:
         pytest.skip("not applicable: grading needs Linux")
     (tmp_path / NAME / "tests").mkdir(parents=True)
     assert_is_escaped(errors_of(tmp_path, program, *BAD_FILES[program])[-1])
+
+
+def test_long_message_keeps_its_cause(tmp_path: Path) -> None:
+    (error,) = errors_of(tmp_path, "run", "folder/" * 140 + "x" * 30)
+    assert error.startswith("error: folder/") and error.endswith("x: No such file or directory")
+    assert len(error) <= 1000
 
 
 @pytest.mark.parametrize("program", PROGRAMS)

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from typing import Protocol
 
 from base.system.descriptors import write_fully
+from base.system.user_errors import escape_message
 
 
 class OutputClosedError(Exception):
@@ -41,10 +42,9 @@ def hidden_when_writing(progress: TransientLine | None) -> Iterator[None]:
 
 
 def say(text: str, style: Callable[[str], str] = str) -> None:
-    """Write one line to stderr, with control characters escaped. Write errors are ignored."""
-    line = "".join(f"\\x{ord(c):02x}" if c < " " or "\x7f" <= c <= "\x9f" else c for c in text)
+    """Write one line to stderr, escaped and shortened like the tools' messages. Write errors are ignored."""
     with suppress(OutputClosedError):
-        write_to_stream(2, (style(line) + "\n").encode("utf-8", "surrogateescape"))
+        write_to_stream(2, (style(escape_message(text)) + "\n").encode())
 
 
 def write_to_stream(fd: int, data: bytes) -> None:
