@@ -30,6 +30,7 @@ import glob
 import os
 import re
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from random import randrange
 from urllib.parse import quote, unquote
@@ -65,15 +66,26 @@ class DataDirectory:
         """Create the directory if necessary, and lock it. Raises StorageError."""
         self.path = path
         self._random_below = random_below
-        with as_storage_error(path):
+        self._open()
+
+    def _open(self) -> None:
+        path = self.path
+        with as_storage_error(path), ExitStack() as on_failure:
             make_folder(path, sync=True)
             self._identity = path.stat()
             self._lock = Lock(path / "lock")  # no FolderLock: the master forks, and users may run `flock DIR ./master`
+            on_failure.callback(self.close)
             if not self._lock.acquire():
                 raise StorageError(f"{path}: in use by another master; {IN_USE_REMEDY}")
             if self._is_lock_foreign():
-                self.close()
                 raise StorageError(f"{path / 'lock'}: not a Daadkvs lock file; move it, or use another directory")
+            on_failure.pop_all()
+
+    def reopen_if_removed(self) -> None:
+        """Create and lock the directory again if it or its lock file was deleted or moved. Raises StorageError."""
+        if not self._lock.is_at(self.path / "lock"):
+            self.close()
+            self._open()
 
     def _is_lock_foreign(self) -> bool:
         """Check whether DIR/lock is a user's file. Beside a clock or a store it is ours, even if it is corrupt."""
@@ -86,7 +98,7 @@ class DataDirectory:
         return False
 
     def close(self) -> None:
-        """Unlock the directory."""
+        """Unlock the directory. Calling this again does nothing."""
         self._lock.release()
 
     def is_gone(self) -> bool:
@@ -153,8 +165,7 @@ class DataDirectory:
         """Return the reserved bound, or 0 for a new directory. Raises CorruptClockError, StorageError."""
         file = self.path / "clock"
         try:
-            with open(open_file(file, os.O_RDONLY), encoding="ascii") as opened:
-                text = opened.read().strip()
+            text = _read_text(file).strip()
             if not re.fullmatch("[0-9]{1,20}", text) or int(text) > LARGEST_CLOCK:
                 raise ValueError
             return int(text)
@@ -208,8 +219,7 @@ class DataDirectory:
         """Return the host of each remote store, by server id. Raises StorageError."""
         file = self.path / "hosts"
         try:
-            with open(open_file(file, os.O_RDONLY), encoding="ascii") as opened:
-                lines = opened.read().splitlines()
+            lines = _read_text(file).splitlines()
         except FileNotFoundError:
             return {}
         except OSError as error:
@@ -232,6 +242,12 @@ class DataDirectory:
         except OSError as error:
             remove(part)
             raise StorageError(f"{file}: {error.strerror}") from error
+
+
+def _read_text(file: Path) -> str:
+    """Read an ASCII file. Raises OSError or ValueError. An opener's descriptor is closed even if that is a folder's."""
+    with open(file, encoding="ascii", opener=lambda _, flags: open_file(file, flags)) as opened:
+        return opened.read()
 
 
 def _has_records(file: Path) -> bool:

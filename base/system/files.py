@@ -212,8 +212,10 @@ class Lock:
             self.write(b"in use\n")
 
     def release(self) -> None:
-        """Release the lock."""
-        os.close(self._fd)
+        """Release the lock, unless that has been done."""
+        fd, self._fd = self._fd, -1
+        if fd >= 0:
+            os.close(fd)
 
 
 class FolderLock(Lock):

@@ -3,16 +3,22 @@
 import gc
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from base import environment
-from base.diagnostics import debugging, module_output, tagged_output, tracing
+from base.diagnostics import debugging, module_output, tagged_output
 from base.formats.wal import StorageError
+from base.system.stop_signals import deferred_signals
 from control.cluster import Cluster, Commands
 from control.console import command_line, signals
+from control.console.kept_recordings import keep_recordings
 from control.console.output import streams
 from control.console.runners.command_runner import CommandRunner, describe_internal_error
 from control.console.runners.script_runner import ScriptRunner, find_own_outputs
+from control.data_directory import DataDirectory
 from control.hosts import EngineError
 from control.settings import Settings, StartupError, check_files, check_output_paths, enable_trace, make_settings
 
@@ -56,16 +62,22 @@ def _run_cluster(runner: CommandRunner, commands: Commands) -> int:
 
     signals.block()  # signals are handled only while commands run, so that start-up and clean-up always finish
     signals.install(prompt.interrupt if prompt else signals.stop)
-    runner.cluster = _start_cluster(runner, settings, commands)
-    gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
-    gc.enable()
-    try:
-        status = _run_commands(runner, commands, prompt, own_outputs)
-    finally:
-        signals.ignore()
-        runner.cluster.close()
-        runner.end_run()
+    with _locked(settings.data_directory) as data, closing(runner):
+        runner.cluster = _start_cluster(runner, settings, commands, data)
+        gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
+        gc.enable()
+        try:
+            status = _run_commands(runner, commands, prompt, own_outputs)
+        finally:
+            signals.ignore()
+            runner.cluster.close()
     return status or int(runner.cluster.has_bug)
+
+
+def _locked(path: Path | None) -> AbstractContextManager[DataDirectory | None]:
+    """Lock the data directory, if there is one, for all clusters of this run. Raises StartupError."""
+    with _as_startup_error():
+        return closing(DataDirectory(path)) if path else nullcontext()
 
 
 def _new_prompt(runner: CommandRunner) -> Prompt:
@@ -74,12 +86,20 @@ def _new_prompt(runner: CommandRunner) -> Prompt:
     return Prompt(runner)
 
 
-def _start_cluster(runner: CommandRunner, settings: Settings, commands: Commands) -> Cluster:
+def _start_cluster(
+    runner: CommandRunner, settings: Settings, commands: Commands, data: DataDirectory | None
+) -> Cluster:
     """Start an empty cluster that reports deaths and warnings to the runner. Raises StartupError."""
     if runner.arguments.trace:
         enable_trace(runner.arguments.trace)
+    with _as_startup_error():
+        return Cluster(settings, commands, data, runner.process_died, runner.warning)
+
+
+@contextmanager
+def _as_startup_error() -> Iterator[None]:
     try:
-        return Cluster(settings, commands, runner.process_died, runner.warning)
+        yield
     except (StorageError, EngineError) as error:
         raise StartupError(str(error)) from error
     except OSError as error:
@@ -96,7 +116,7 @@ def _run_commands(runner: CommandRunner, commands: Commands, prompt: Prompt | No
         if prompt is not None:
             prompt.run(runner.version)
             while prompt.reset_requested:
-                _reset(runner, commands)
+                _reset(runner, commands, prompt)
                 prompt.run(runner.version)
         else:
             script_runner = ScriptRunner(runner, own_outputs)
@@ -116,17 +136,22 @@ def _run_commands(runner: CommandRunner, commands: Commands, prompt: Prompt | No
     return 1 if runner.failed else 0
 
 
-def _reset(runner: CommandRunner, commands: Commands) -> None:
+def _reset(runner: CommandRunner, commands: Commands, prompt: Prompt) -> None:
     """Replace the cluster with a new one. Raises StartupError.
 
-    A signal that arrives meanwhile raises Stop as soon as the new cluster exists, before the old recording is erased.
+    A signal that arrives meanwhile raises Stop as soon as the new cluster exists, before the old recording is moved.
     """
     runner.end_input()
     runner.attribute_errors_to("")  # stopping the cluster may cause warnings
     signals.block()
     runner.cluster.close()
     runner.failed |= runner.cluster.has_bug
-    tracing.disable()
-    runner.cluster = _start_cluster(runner, runner.cluster.settings, commands)
+    runner.end_trace()
+    if (data := runner.cluster.data_directory) is not None:
+        with _as_startup_error():
+            data.reopen_if_removed()
+    runner.cluster = _start_cluster(runner, runner.cluster.settings, commands, data)
     signals.unblock()
+    with deferred_signals(), _as_startup_error():
+        prompt.show_kept(keep_recordings(runner.arguments.history, runner.arguments.trace))
     runner.begin_run(interactive=True)

@@ -24,6 +24,7 @@ from base.environment import ROOT
 from base.rpc import interrupts, transport
 from base.system.display import blank_unprintable, printable
 from base.system.text import from_text, is_blank_or_comment, read_word, stripped, to_text, trim
+from base.system.user_errors import escape_message
 from control.console.interactive.completion import (
     FILE_COMMANDS,
     QUOTED_KEY_HINT,
@@ -443,6 +444,11 @@ class Prompt:
     def _reset(self) -> None:
         self.reset_requested = True
         self._clear_session()
+
+    def show_kept(self, recordings: Iterable[tuple[str, Path]]) -> None:
+        """Say where `reset` has kept each kind of recording."""
+        for kind, path in recordings:
+            self._print(escape_message(f"(the {kind} so far is kept in {path})"))
 
     def inspect(self, name: str) -> None:
         """Run `status` or `why` between two steps of a script."""

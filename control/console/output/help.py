@@ -193,8 +193,9 @@ PAGES = {
     "reset": CommandHelp(
         example=("reset",),
         see_also=("run", "exit"),
-        details="This is like restarting Daadkvs with the same options. The trace and the history start over. With "
-        "--data-dir, the stores are kept, and joinServer brings them back.",
+        details="This is like restarting Daadkvs with the same options. The trace and the history start over, and "
+        "what --trace and --history have recorded is kept under names with before-reset-N. With --data-dir, the stores "
+        "are kept, and joinServer brings them back.",
     ),
 }
 

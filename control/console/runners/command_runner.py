@@ -73,11 +73,15 @@ class CommandRunner:
         if self.history is not None:
             self.history.end_input()
 
-    def end_run(self) -> None:
-        """Close the history and the trace, and warn if the trace is incomplete. The cluster must have stopped."""
+    def end_trace(self) -> None:
+        """Close the trace, and warn if it is incomplete. The cluster must have stopped."""
         if tracing.failure:
             self.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
         tracing.disable()
+
+    def close(self) -> None:
+        """Close the trace and the history. The cluster must have stopped, if it has started at all."""
+        self.end_trace()
         if self.history is not None:
             self.history.close()
 

@@ -1,5 +1,6 @@
 """The interactive commands `why`, `run`, `step`, `report` and `reset`."""
 
+import fcntl
 import os
 import re
 import shutil
@@ -7,6 +8,7 @@ import signal
 import subprocess
 import sys
 import termios
+import threading
 from pathlib import Path
 
 import pytest
@@ -16,6 +18,7 @@ from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, f
 
 from base.diagnostics.tracing import read_run
 from base.system.process_table import children, descriptors, threads
+from checking.history.verdict import check
 from scripts.dev.driver import command, processes, run, wait_until
 from tools.report.builder import build_timeline
 
@@ -452,6 +455,55 @@ def test_reset_leaks_nothing(tmp_path: Path, has_hosts: bool) -> None:
             terminal.do("reset")
         wait_until(lambda: held() == first, "the old clusters' resources to go")  # a host's thread may end late
         assert "in use by another master" in run(b"", options[0]).errors[0]
+
+
+def test_reset_never_frees_the_data_directory(tmp_path: Path) -> None:
+    """A waiter gets a lock however briefly it is free, and the master could then not take it again."""
+    with Terminal(tmp_path, f"--data-dir={tmp_path}/data") as terminal:
+        terminal.until_prompt()
+        with (tmp_path / "data/lock").open("r+b") as lock:
+            waiter = threading.Thread(target=fcntl.lockf, args=(lock, fcntl.LOCK_EX), daemon=True)
+            waiter.start()
+            for _ in range(5):
+                terminal.do("reset")
+            assert waiter.is_alive()
+            assert terminal.end("exit\r") == 0
+            waiter.join()
+
+
+def test_reset_locks_a_new_data_directory_if_it_was_deleted(tmp_path: Path) -> None:
+    with Terminal(tmp_path, data := f"--data-dir={tmp_path}/data") as terminal:
+        terminal.until_prompt()
+        shutil.rmtree(tmp_path / "data")
+        terminal.do("reset")
+        assert terminal.do("joinServer 0") == []
+        assert "in use by another master" in run(b"", data).errors[0]
+
+
+def test_reset_keeps_the_history_and_the_trace(tmp_path: Path) -> None:
+    (taken := tmp_path / "h.before-reset-2.jsonl").write_text("mine")
+    with Terminal(tmp_path, f"--history={tmp_path}/h.jsonl", f"--trace={tmp_path}/t") as terminal:
+        for number in (1, 3):
+            for line in ("joinServer 0", "joinClient 5 0", f"put 5 k v{number}"):
+                terminal.do(line)
+            said = "".join(terminal.do("reset"))
+            assert f"/h.before-reset-{number}.jsonl)" in said and f"/t/before-reset-{number})" in said
+        terminal.do("joinServer 7")
+    for number in (1, 3):
+        history, trace = tmp_path / f"h.before-reset-{number}.jsonl", tmp_path / f"t/before-reset-{number}"
+        assert (check(history).verdict, f'"v{number}"' in history.read_text()) == ("valid", True)
+        assert [write.value for write in build_timeline(read_run(trace)).writes] == [f"v{number}"]
+    assert [line.text for line in build_timeline(read_run(tmp_path / "t")).lines] == ["joinServer 7"]
+    assert (check(tmp_path / "h.jsonl").operations, taken.read_text()) == (1, "mine")
+
+
+def test_reset_erases_no_history_that_it_cannot_keep(tmp_path: Path) -> None:
+    history, errors = tmp_path / ("h" * 250), tmp_path / "errors"  # the other name would be too long
+    with Terminal(tmp_path, f"--history={history}", stderr=errors) as terminal:
+        terminal.do("joinServer 0")
+        assert terminal.end("reset\r") == 2
+    assert "joinServer" in history.read_text()
+    assert "File name too long" in errors.read_text()
 
 
 def test_reset_keeps_the_reader_of_a_history_pipe(tmp_path: Path) -> None:
