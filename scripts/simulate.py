@@ -25,16 +25,16 @@ environment.enter(__name__, ("msgpack", "hypothesis"))
 
 import argparse
 import itertools
-import math
 import time
 import traceback
 from pathlib import Path
 
+from base.system.display import counted
 from base.system.text import NotTextError, clean, read_file
 from base.system.user_errors import ArgumentParser
 from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
-from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
+from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory, spread_over_seeds
 from checking.simulator.simulation import ScheduleStep
 from control.output_paths import OutputError, check_outputs
 from tools.cli.shared import at_least, fail, need, run_main, show_progress
@@ -42,10 +42,7 @@ from tools.cli.shared import at_least, fail, need, run_main, show_progress
 
 def check(options: argparse.Namespace) -> int:
     """Run random schedules and print the result. Return the exit status."""
-    if options.seed is not None:
-        seeds = range(options.seed, options.seed + 1)
-    else:
-        seeds = range(math.ceil(options.schedules / SCHEDULES_PER_SEED))
+    seeds = spread_over_seeds(options.schedules) if options.seed is None else {options.seed: SCHEDULES_PER_SEED}
     begin = time.monotonic()
     failure = check_seeds(seeds, options.jobs, not options.no_shrink, lambda done: show_progress(f"{done:,} schedules"))
     show_progress("")
@@ -53,7 +50,7 @@ def check(options: argparse.Namespace) -> int:
         print(failure)
         return 1
     seconds = time.monotonic() - begin
-    print(f"{len(seeds) * SCHEDULES_PER_SEED} schedules of {STEPS} steps in {seconds:.0f} s: all invariants held")
+    print(f"{counted(sum(seeds.values()), 'schedule')} of {STEPS} steps in {seconds:.0f} s: all invariants held")
     return 0
 
 

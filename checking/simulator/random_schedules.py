@@ -4,7 +4,7 @@ import multiprocessing
 import os
 import signal
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -79,9 +79,10 @@ class ScheduleFailure(NamedTuple):
         return f"seed {self.seed}: {self.reason}\n{steps}to run it again: scripts/simulate.py --seed {self.seed}"
 
 
-def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
-    """Run one seed's random schedules. Return the smallest failing schedule, or None."""
+def check_seed(seed: int, shrink: bool = True, count: int = SCHEDULES_PER_SEED) -> ScheduleFailure | None:
+    """Run the first *count* of one seed's random schedules. Return the smallest failing schedule, or None."""
     failure: ScheduleFailure | None = None
+    remaining = count
     generate, shrinking = hypothesis.Phase.generate, hypothesis.Phase.shrink
 
     @hypothesis.seed(seed)
@@ -97,7 +98,10 @@ def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
     )
     @hypothesis.given(st.binary(min_size=3 * STEPS, max_size=3 * STEPS))
     def every_schedule_holds(noise: bytes) -> None:
-        nonlocal failure
+        nonlocal failure, remaining
+        remaining -= 1
+        if remaining < 0 and failure is None:  # a lower max_examples could give other schedules than --seed does
+            return
         schedule = decode(noise)
         try:
             run_in_memory(schedule)
@@ -130,19 +134,34 @@ def run_in_memory(schedule: list[ScheduleStep], observe: Callable[[ScheduleStep]
 
 
 def check_seeds(
-    seeds: range, jobs: int, shrink: bool = True, progress: Callable[[int], None] = lambda _: None
+    counts: Mapping[int, int], jobs: int, shrink: bool = True, progress: Callable[[int], None] = lambda _: None
 ) -> ScheduleFailure | None:
     """Run the schedules of many seeds, *jobs* at a time, and return the first failure.
 
-    *progress* is called with the number of schedules that are done.
+    *counts* has the number of schedules for each seed. *progress* is called with the number that are done.
     """
     # Only this process should handle Ctrl-C. The workers inherit the blocked signal if they are forked, which is not
     # the default.
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
-        for done, failure in enumerate(pool.imap_unordered(partial(check_seed, shrink=shrink), seeds), 1):
+        done = 0
+        for count, failure in pool.imap_unordered(partial(_check_counted, shrink=shrink), counts.items()):
             if failure is not None:
                 return failure
-            progress(done * SCHEDULES_PER_SEED)
+            done += count
+            progress(done)
     return None
+
+
+def _check_counted(seed_and_count: tuple[int, int], shrink: bool) -> tuple[int, ScheduleFailure | None]:
+    seed, count = seed_and_count
+    return count, check_seed(seed, shrink, count)
+
+
+def spread_over_seeds(schedules: int) -> dict[int, int]:
+    """Return how many schedules to run for each seed from 0 on, so that they add up to *schedules*."""
+    return {
+        seed: min(SCHEDULES_PER_SEED, schedules - first)
+        for seed, first in enumerate(range(0, schedules, SCHEDULES_PER_SEED))
+    }

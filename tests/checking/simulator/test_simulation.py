@@ -9,7 +9,14 @@ import pytest
 from support import forking
 
 from checking.simulator.ghost_state import InvariantError
-from checking.simulator.random_schedules import SCHEDULES_PER_SEED, WEIGHTS, check_seed, check_seeds, decode
+from checking.simulator.random_schedules import (
+    SCHEDULES_PER_SEED,
+    WEIGHTS,
+    check_seed,
+    check_seeds,
+    decode,
+    spread_over_seeds,
+)
 from checking.simulator.simulation import ScheduleStep, Simulation, small_limits
 from scripts.dev.driver import ROOT
 from scripts.simulate import replay
@@ -18,9 +25,14 @@ SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("[!.]*.txt"))
 
 
 def test_random_schedules(request: pytest.FixtureRequest) -> None:
-    seeds = request.config.getoption("--schedules") // SCHEDULES_PER_SEED
-    failure = check_seeds(range(seeds if request.config.option.all else 1), os.process_cpu_count() or 1)
+    schedules = request.config.getoption("--schedules") if request.config.option.all else SCHEDULES_PER_SEED
+    failure = check_seeds(spread_over_seeds(schedules), os.process_cpu_count() or 1)
     assert failure is None, failure
+
+
+def test_last_seed_runs_the_rest() -> None:
+    assert (spread_over_seeds(20), spread_over_seeds(200)) == ({0: 20}, {0: 100, 1: 100})
+    assert spread_over_seeds(201) == {0: 100, 1: 100, 2: 1}
 
 
 @pytest.mark.parametrize("path", SCHEDULES, ids=lambda path: path.stem)
