@@ -90,7 +90,7 @@ def holds_script(path: AnyPath) -> bool:
     with suppress(NotTextError):  # a script that is invalid further down is still a script
         text += splitter.feed(_sample(path))
         text += splitter.feed(b"")
-    names = "|".join(COMMAND_NAMES).encode()
+    names = "|".join((*COMMAND_NAMES, "versions")).encode()
     command = re.compile(rb'(?:%b) +[0-9]+(?: |$)|stabilize$|\{.*"f" *: *"(?:%b)"' % (names, names), re.IGNORECASE)
     lines = islice(filterfalse(is_blank_or_comment, map(bytes.strip, text)), SAMPLE_LINES)
     sample = [re.sub(WHITESPACE_PATTERN, b" ", stripped(line)[:200]).strip() for line in lines]

@@ -59,6 +59,7 @@ def test_only_a_script_replaces_a_script() -> None:
         (b"# comment\n\n" * 50 + b"\tjoinServer\xc2\xa00", True),
         (b"jionServer 1\n" + SCRIPT.encode(), True),
         (b"stabilize\nnonsense\nnonsense\n", True),
+        (b"versions 0\nversions 5 k\n", True),
         (b'{"ids": [0], "f": "joinServer"}\n', True),
         (b"", False),
         (b"put:5\nget:ERR_KEY\n", False),
