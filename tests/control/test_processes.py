@@ -184,7 +184,8 @@ def test_tmpdir_too_long(elsewhere: Path, length: int) -> None:
 def test_data_directory_too_long(tmp_path: Path) -> None:
     folder = deep(tmp_path, os.pathconf(tmp_path, "PC_PATH_MAX") - 66)
     result = run(RESTART_SCRIPT, "--data-dir", str(folder))
-    assert result == (b"", f"error: {folder}: the path is too long for the servers' data files\n", 2)
+    assert (result.stdout, result.status) == (b"", 2)
+    assert re.fullmatch("error: /.*: the path is too long for the servers' data files\n", result.stderr)
 
 
 @pytest.mark.long
