@@ -73,11 +73,15 @@ class CommandRunner:
         if self.history is not None:
             self.history.end_input()
 
-    def end_run(self) -> None:
-        """Close the history and the trace, and warn if the trace is incomplete. The cluster must have stopped."""
+    def end_trace(self) -> None:
+        """Close the trace, and warn if it is incomplete. The cluster must have stopped."""
         if tracing.failure:
             self.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
         tracing.disable()
+
+    def close(self) -> None:
+        """Close the trace and the history. The cluster must have stopped, if it has started at all."""
+        self.end_trace()
         if self.history is not None:
             self.history.close()
 
@@ -132,10 +136,13 @@ class CommandRunner:
     def _inspect(self, step: ScriptStep, inspection: grammar.Inspection) -> None:
         if not inspection.is_line:
             self.attribute_errors_to("")
+        elif inspection.name == "versions" and tracing.on:
+            trace_events.record_command(step)
         try:
             self.output.inspect(step, inspection, self.cluster)
         except grammar.CommandError as error:
-            self.error(str(error))
+            self.failed = True
+            self.output.fail(str(error), self._trace_problem("error", self._command_name, str(error), error.cause))
         except Exception as error:
             self.internal_error(inspection.name, error)
 
