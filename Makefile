@@ -7,6 +7,7 @@
 # make check    run ruff, mypy (for Linux and macOS) and Biome
 # make lesson   run a random script, check its history and write lesson/report.html;
 #               ARGS="--operations 100 --kill-every 20" configures the script, SCRIPT=path (or -) replaces it
+# make checksums  allow batches for the store as it is now; any edit turns them off
 # make pages    regenerate docs/lessons/ from examples/
 # make book     build the documentation site, book/index.html, which works offline
 # make plots    regenerate the charts in docs/ (several minutes)
@@ -72,6 +73,9 @@ lesson: master daadkvs
 	@eval "set -- $$words" && $(IN_VENV) scripts/lesson.py --output="$$lesson" \
 		$(if $(findstring file,$(origin SCRIPT)),"$$@",-- "$$script")
 
+checksums: .venv/ready
+	@$(IN_VENV) -m scripts.dev.checksums
+
 pages: .venv/ready
 	@$(IN_VENV) scripts/lessons.py
 
@@ -116,4 +120,4 @@ clean:
 	@$(INSTALL) -r requirements-dev.txt >&2
 	@cp requirements-dev.txt $@
 
-.PHONY: commands help run play test coverage check lesson pages book plots lock clean stale
+.PHONY: commands help run play test coverage check lesson checksums pages book plots lock clean stale

@@ -46,6 +46,7 @@ from control.output_paths import OutputError, check_outputs
 from scripts.dev.baselines import bare_put_seconds
 from scripts.dev.benchmarks import BENCHMARKS, profile
 from scripts.dev.charts import plot
+from scripts.dev.checksums import force_batches
 from scripts.dev.comparison import compare
 from scripts.dev.measure import Row, duration
 from scripts.dev.release_comparison import compare_large_runs, compare_release, comparison_names
@@ -67,6 +68,7 @@ def main() -> int:
         parser.error("--large needs --release")
     if arguments.release and not (arguments.release / "master.py").is_file():
         parser.error(f"{arguments.release} is not a checkout: it has no master.py")
+    force_batches()
     if arguments.profile:
         profile()
         return 0

@@ -28,6 +28,7 @@ from contextlib import ExitStack, contextmanager
 from base.system.user_errors import ArgumentParser
 from scripts.dev.chaos import Round, run_rounds
 from scripts.dev.chaos_checker import ViolationError
+from scripts.dev.checksums import force_batches
 from scripts.dev.lab import LabError
 from tools.cli.shared import at_least, minutes, need, print_messages, run_main, show_progress
 
@@ -72,6 +73,7 @@ def main() -> int:
     )
     parser.add_argument("--rounds", type=at_least(1), metavar="N", help="stop after this many rounds")
     options = parser.parse_args()
+    force_batches()
     endless = float("inf")
     seconds = options.seconds or (endless if options.kills or options.rounds else 600.0)
     begin = time.monotonic()

@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from base.system import process_table
 from base.system.user_errors import ArgumentParser
+from scripts.dev.checksums import force_batches
 from scripts.dev.driver import MasterProcess
 from scripts.dev.oracle import Oracle, PredictionError
 from tools.cli.shared import at_least, run_main
@@ -173,6 +174,7 @@ def main() -> int:
     )
     parser.add_argument("--seed", type=at_least(0), default=0, metavar="N", help="random seed (default: %(default)s)")
     options = parser.parse_args()
+    force_batches()
     try:
         wrong = run(options.operations, options.cycles, options.seed, lambda line: print(line, flush=True))
     except (PredictionError, AssertionError) as error:

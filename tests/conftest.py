@@ -31,6 +31,7 @@ from support.lone_server import host
 from support.storage_fixtures import eager, folders, full_device
 from support.time_limit import TimeLimit
 
+from control.batches import guard
 from scripts.dev import driver
 
 __all__ = [
@@ -51,6 +52,7 @@ __all__ = [
 
 for variable in [name for name in os.environ if name.startswith("PYTHON")]:
     del os.environ[variable]  # keep them from affecting child processes
+os.environ[guard.OVERRIDE] = "1"  # the tests check batches against the code as it is, edited or not
 os.environ["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"  # pip would go online, and announce a newer version on stderr
 # A version manager's `python3` is a shell script that takes ten times as long to start as the interpreter behind it.
 os.environ["PATH"] = os.pathsep.join(

@@ -56,10 +56,7 @@ class Session:
     # -- puts and gets -------------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes, timestamp: int, send: SendPut) -> OperationOutcome:
-        """Store a value on the first server that answers. A put that fails over keeps its timestamp.
-
-        Batches bypass this method.
-        """
+        """Store a value on the first server that answers. A put that fails over keeps its timestamp."""
         may_have_executed = False
         for server in self.usable:
             try:
@@ -76,10 +73,7 @@ class Session:
         return UncertainPut(timestamp) if may_have_executed else NoUsableServer()
 
     def get(self, key: bytes, timestamp: int, send: SendGet) -> OperationOutcome:
-        """Read from the first server whose answer is not older than what the session has seen.
-
-        Batches bypass this method.
-        """
+        """Read from the first server whose answer is not older than what the session has seen."""
         has_stale_answers = False
         for server in self.usable:
             try:

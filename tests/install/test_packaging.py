@@ -15,13 +15,16 @@ from pathlib import Path
 
 import pytest
 from support.background import starting_master
+from support.batches import PADDING
 from support.examples import assert_examples_work
 from support.playing import played
 from support.product import PACKAGES, ROOT_MODULES
-from support.sources import copy_sources
+from support.sources import copy_sources, edit, refresh_checksums
 from support.terminal import Terminal
 
 import master
+from base.diagnostics.tracing import count_batches
+from control.batches import guard
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, wait_until
 from scripts.subcommands import PROGRAMS
 
@@ -52,8 +55,9 @@ def copy_project(folder: Path) -> Path:
     folder.mkdir(exist_ok=True)
     copy_sources(folder)
     shutil.copytree(ROOT / "examples", folder / "examples")
-    for name in ("pyproject.toml", "README.md", ".gitignore"):
+    for name in ("pyproject.toml", "README.md", ".gitignore", ".gitattributes"):
         shutil.copy(ROOT / name, folder)
+    refresh_checksums(folder)
     return folder
 
 
@@ -356,6 +360,41 @@ def test_upgrade_from_first_release(wheel: Path, tmp_path: Path) -> None:
     install_into(tmp_path, "--upgrade", wheel)
     assert output("bin/daadkvs", "--version", cwd=tmp_path) == f"Daadkvs {master.__version__}\n"
     assert output("bin/python", "-m", "daadkvs", cwd=tmp_path, stdin=SCRIPT) == "k:v\n"
+
+
+def run_long_script(folder: Path, *master: str | Path) -> tuple[str, bool]:
+    """Run a script without the tests' override. Return its output, and whether it has formed a batch."""
+    printed = output(*master, "--trace=trace", cwd=folder, stdin=PADDING + SCRIPT, **{guard.OVERRIDE: ""})
+    return printed, count_batches(folder / "trace") > 0
+
+
+@pytest.mark.long
+def test_installation_batches_until_it_is_edited(wheel: Path, tmp_path: Path) -> None:
+    shutil.unpack_archive(wheel, tmp_path, "zip")
+    assert run_long_script(tmp_path, sys.executable, "daadkvs.py") == ("k:v\n", True)
+    edit(tmp_path / "daadkvs/app/master.py", "put(client, key, value,", "put(client, key, value.upper(),")
+    assert run_long_script(tmp_path, sys.executable, "daadkvs.py") == ("k:V\n", False)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not shutil.which("git"), reason="needs Git")
+def test_every_copy_from_git_batches(tmp_path: Path) -> None:
+    project = copy_project(tmp_path / "project")
+    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", "-c", "commit.gpgSign=false")
+    for arguments in (["init"], ["add", "."], ["commit", "--no-verify", "--message=All"]):
+        output(*git, *arguments, cwd=project)
+    output("git", "clone", project, "clone", cwd=tmp_path)
+    output("git", "archive", "--output", tmp_path / "archive.zip", "HEAD", cwd=project)
+    shutil.unpack_archive(tmp_path / "archive.zip", tmp_path / "archive")
+    output("git", "clone", "--no-checkout", project, "crlf", cwd=tmp_path)
+    (tmp_path / "crlf/.git/info").mkdir(exist_ok=True)
+    (tmp_path / "crlf/.git/info/attributes").write_text("* text eol=crlf\n")
+    output("git", "checkout", "HEAD", ".", cwd=tmp_path / "crlf")
+    assert all(b"\r\n" in (tmp_path / "crlf" / name).read_bytes() for name in ("model.py", guard.CHECKSUMS))
+    for copy in ("clone", "archive", "crlf"):
+        assert run_long_script(tmp_path / copy, sys.executable, "master.py") == ("k:v\n", True), copy
+    install_into(tmp_path / "env", f"git+{project.as_uri()}")
+    assert run_long_script(tmp_path, "env/bin/daadkvs") == ("k:v\n", True)
 
 
 @pytest.mark.long

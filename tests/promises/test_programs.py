@@ -51,6 +51,7 @@ def test_output_is_unchanged(program: Path, checkout: Path, tmp_path: Path) -> N
         require_namespaces()
     environment = {
         "DAADKVS": str(checkout),
+        "DAADKVS_FORCE_BATCHES": "1",  # as in conftest.py: an edited store would mention its edit
         "HOME": str(tmp_path),
         "PATH": f"{checkout}/.venv/bin:/usr/local/bin:/usr/bin:/bin",
     }

@@ -19,6 +19,7 @@ from typing import NamedTuple, NoReturn
 import master
 from base.diagnostics import module_output
 from base.system.stop_signals import deferred_signals
+from control.batches import guard
 from control.hosts import load_roles
 from control.own_outputs import capturing
 from tools.cli.shared import print_messages
@@ -28,6 +29,7 @@ from tools.cli.stopping import END_TIMEOUT_SECONDS, SignalRelay
 def preload() -> None:
     """Preload the modules that a master and its child processes need."""
     load_roles()
+    guard.find_edit()  # compares the checksums once for all forks
     module_output.note_open_files()
 
 

@@ -4,6 +4,8 @@ Collecting a batch never waits for input, so a harness that writes one line and 
 batch is collected while the cluster executes the current one, unless that changes connections. node/protocol/batches/
 explains why batches don't change the output. The lines of a discarded batch are put back into the script, and collected
 again.
+
+An edited store (control/batches/guard.py) runs as with --no-pipeline: no line is taken early, not even a join.
 """
 
 import os
@@ -13,9 +15,10 @@ from typing import NamedTuple
 from base.diagnostics import tracing
 from base.formats.messages import Done
 from base.system.text import first_invisible, is_blank_or_comment
+from control.batches import guard
 from control.batches.draft import CONNECTION_COMMANDS, BatchDraft
 from control.console.output.progress import ProgressBar, progress_bar_for
-from control.console.output.streams import hidden_when_writing, write_to_stream
+from control.console.output.streams import hidden_when_writing, say, write_to_stream
 from control.console.output.text_output import line_formatter
 from control.console.runners.command_runner import CommandRunner
 from control.console.runners.gossip_hold import GossipHold
@@ -59,6 +62,22 @@ def find_own_outputs(names: Iterable[str]) -> dict[str, int]:
     return {name: os.stat(file).st_size for name, file in files.items() if is_own_output(file)}
 
 
+def _is_batch_waiting(script: Script) -> bool:
+    """Return whether the waiting lines look like the start of a batch, without taking or parsing any."""
+    operations, first = 0, script.number + 1
+    for number, line in enumerate(script.reader.lines, first):
+        if not isinstance(line, bytes):
+            break
+        name = grammar.leading_command(line)
+        if name in ("put", "get"):
+            operations += 1
+            if operations == 2:
+                return may_form_batch(operations, range(first, number + 1))
+        elif not (is_blank_or_comment(line) or (operations and name in CONNECTION_COMMANDS)):
+            break
+    return False
+
+
 class ScriptRunner:
     """Feeds the lines of a run's scripts to a `CommandRunner`, or to the cluster in batches."""
 
@@ -68,6 +87,9 @@ class ScriptRunner:
         self._own_outputs = own_outputs
         self._format_line = line_formatter(1)
         self._planner: BatchPlanner
+        self._untold_edit = guard.find_edit() if runner.arguments.batching and not guard.is_overridden() else None
+        """The edit that rules out batches, until the user has been told of it."""
+        self._is_batching = runner.arguments.batching and not self._untold_edit
         cluster = runner.cluster
         cluster.hold_gossip()
         self._hold = GossipHold(lambda: cluster.gossip == "held", cluster.release_gossip, self._warn)
@@ -117,7 +139,9 @@ class ScriptRunner:
             commands = 0
             if pending is None:
                 script.reader.wait()
-                may_batch = self._runner.arguments.batching and script.reader.has_backlog()
+                if self._untold_edit and _is_batch_waiting(script):
+                    self._tell_of_edit()
+                may_batch = self._is_batching and script.reader.has_backlog()
                 if may_batch and not (commands := self._run_joins(script)):
                     pending = self._collect(script)
             if pending is not None:
@@ -131,6 +155,11 @@ class ScriptRunner:
                 commands = 1
             if progress is not None:
                 progress.advance(commands, script.position)
+
+    def _tell_of_edit(self) -> None:
+        """Say why the run is slow. A warning would change the history and the output of --json, so this is a print."""
+        say(f"[master] {self._untold_edit}, so commands run one at a time instead of in batches, which is slower")
+        self._untold_edit = None
 
     def _run_joins(self, script: Script) -> int:
         """Run the joins that are waiting, whose processes can start together. Return their number."""

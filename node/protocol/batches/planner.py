@@ -7,9 +7,8 @@ A discard only costs time, and a shorter batch is always correct, so nothing her
 - After any other discard, batches shrink to a quarter. Each full batch that commits lets them grow by a quarter.
 - If even the smallest batch is discarded, its lines run alone, which reports the error of each.
 
-A batch has at least two commands, and its last line lies beyond line 200; its first may lie before that. A script of up
-to 200 lines thus has no batches, and passes through the functions `put` and `get`, which a reader may have changed. For
-a long script, that would be many times slower.
+A batch has at least two commands, and its last line lies beyond `EARLY_LINES`; its first may lie before that. A
+short script thus passes through the functions `put` and `get`, where a reader can follow it with a debugger.
 """
 
 from collections import deque
