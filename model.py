@@ -100,15 +100,19 @@ Siblings = Sequence[Write]
 """Concurrent writes to one key, the winner first. They are replaced as a whole, and never changed in place."""
 
 
-def merge(mine: Siblings, theirs: Sequence[Write], order: CausalOrder) -> list[Write]:
+def merge(mine: Siblings, theirs: list[Write], order: CausalOrder) -> list[Write]:
     """Merge my siblings of a key with another replica's, keeping those that happened before none of the other side.
 
     A write that both sides hold is kept once. Writes of the same side are concurrent, and need no comparison.
-    A new key that arrives with a single write bypasses this function (`Model.plan_merge`).
+
+    The result must be a choice among these writes, never a new value such as their union. Replicas send each other only
+    the dots that are missing, so a value that one of them made up under a known dot would never reach the others.
     """
     if mine:
         theirs = order.not_covered(theirs, by=mine)
         mine = order.not_covered(mine, by=theirs)
+    elif len(theirs) == 1:  # a new key without a conflict
+        return theirs
     return sorted([*mine, *theirs], key=rank, reverse=True)
 
 
@@ -243,14 +247,12 @@ class Model:
         plan = MergePlan(before={}, after={}, added=[], removed=[])
         for key, theirs in by_key.items():
             mine = self._store.get(key, ())
-            if not mine and len(theirs) == 1:  # a new key without a conflict
-                plan.after[key] = theirs
-                plan.added.extend(theirs)
+            merged = plan.after[key] = rule(mine, theirs, order)
+            if not mine and len(theirs) == 1:  # nothing was compared, and nothing can be removed
+                plan.added.extend(merged)
                 continue
             self.merges += 1
-            merged = rule(mine, theirs, order)
             plan.before[key] = mine
-            plan.after[key] = merged
             old, new = set(mine), set(merged)
             plan.added.extend(new - old)
             plan.removed.extend(old - new)

@@ -184,8 +184,8 @@ MUTANTS = [
     Mutant(
         "the siblings of a new key are not sorted",
         "model.py",
-        " and len(theirs) == 1:",
-        ":",
+        "elif len(theirs) == 1:",
+        "else:",
         fails("test_model.py::test_only_new_keys_with_several_writes_are_merged", "assert state(a) == state(b)"),
     ),
     Mutant(
