@@ -7,8 +7,8 @@ A discard only costs time, and a shorter batch is always correct, so nothing her
 - After any other discard, batches shrink to a quarter. Each full batch that commits lets them grow by a quarter.
 - If even the smallest batch is discarded, its lines run alone, which reports the error of each.
 
-A batch has at least two commands, and its last line lies beyond `EARLY_LINES`; its first may lie before that. A
-short script thus passes through the functions `put` and `get`, where a reader can follow it with a debugger.
+A batch has at least two commands, and its last line lies beyond `EARLY_LINES`; its first may lie before that. A short
+script thus passes through the functions `put` and `get`, where a reader can follow it with a debugger.
 """
 
 from collections import deque
