@@ -226,7 +226,11 @@ def test_grade_and_autograder(installed: Path, tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["", *(name for name in PROGRAMS if name not in ("cleanup", "play"))])
 def test_help_examples_run(name: str, installed: Path, tmp_path: Path) -> None:
-    assert_examples_work(["daadkvs", *name.split()], tmp_path, installed / "bin")
+    """Daadkvs takes all ready-made tests in tests/scripts/test_assignment.py and in .ci/macos, so one will do here."""
+    (tmp_path / "suite").mkdir()
+    (tmp_path / "suite" / "one.txt").write_text(SCRIPT)
+    options = {"grade": "--only 01-put-and-get", "test": "--tests suite --scripts 1"}.get(name, "")
+    assert_examples_work(["daadkvs", *name.split()], tmp_path, installed / "bin", options)
 
 
 def test_play_serves_page_and_lessons(installed: Path, tmp_path: Path) -> None:
