@@ -1,4 +1,4 @@
-"""Takes a class through the steps of scripts/grade.py without starting a process.
+"""Takes a class through the steps of tools/grading/grade.py without starting a process.
 
 A submission's file `master` says whose it is, how good it is (see `judge`), and anything else that sets it apart.
 """
