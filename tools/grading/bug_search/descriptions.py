@@ -7,7 +7,7 @@ from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
 from tools.grading.judging.excerpts import relevant_lines
 from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
-from tools.grading.judging.marking import summarize
+from tools.grading.judging.marking import NOTHING, summarize
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.verdict import check_run
 from tools.grading.results.reporters import limits_of_reruns
@@ -61,7 +61,7 @@ def _script(finding: Finding) -> Iterator[str]:
     violation, (case, run, mark) = finding.violation, finding.trial
     answers, accused = {}, {}
     if not mark.is_closest_match:
-        accused = {difference.line: difference.got for difference in mark.differences}
+        accused = {difference.line: difference.got or NOTHING for difference in mark.differences}
         if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds):
             answers = check_run(case, run).answers
     finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds

@@ -10,7 +10,7 @@ from tools.grading.execution.reruns import Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import Mark, check_guarantees, compare_output
+from tools.grading.judging.marking import NOTHING, Alignment, Mark, check_guarantees, compare_output
 from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import GraderError, failure_of_run
@@ -55,7 +55,8 @@ def _unexpected_output(mark: Mark) -> RunViolation:
     if not mark.differences:
         return RunViolation(Kind.UNEXPECTED, 0, " ".join(mark.notes))
     wrong = mark.differences[0]
-    got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in (wrong.got, *wrong.expected))
+    answers = wrong.got or NOTHING, *wrong.expected_texts
+    got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in answers)
     subject = f"The closest match for line {wrong.line} is" if mark.is_closest_match else f"Line {wrong.line} printed"
     return RunViolation(Kind.UNEXPECTED, wrong.line, f"{subject} {got} instead of {' or '.join(expected)}.")
 
@@ -98,7 +99,7 @@ class TrialRunner:
         reruns = Reruns(self._program, [result], Limits(), seconds)
         reruns.run(self._workers)
         mark = reruns.results()[0].shown
-        self._is_misaligned |= mark.is_misaligned
+        self._is_misaligned |= mark.alignment is Alignment.MISALIGNED
         if self._is_misaligned:
             mark = withdraw_if_unconfirmed(mark)
         if Kind.UNEXPECTED in trial.kinds and mark.differences:  # Its answer may now be only the closest match.

@@ -19,6 +19,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.verdict import describe_symptoms
 from tools.grading.results.scoring import CaseResult, SubmissionResult, combine_runs, result_of
 from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
@@ -172,7 +173,8 @@ def _mark_run(
     failed_runs = {}
     if not marked.correct:
         failed_runs[marked] = run._replace(stdout=run.stdout[:_MAX_KEPT_BYTES], stderr_head=b"")
-    return CaseResult(case, 1, (marked,), run.seconds, is_answered, failed_runs)
+    symptoms = () if is_answered else tuple(describe_symptoms(own_case, run))
+    return CaseResult(case, 1, (marked,), run.seconds, is_answered, failed_runs, symptoms)
 
 
 def has_answers(case: Case, stdout: bytes) -> bool:

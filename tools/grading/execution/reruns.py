@@ -9,9 +9,9 @@ from dataclasses import replace
 
 from tools.grading.execution.inputs import input_of
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import Alignment, Mark, RerunLimit
 from tools.grading.judging.prefixes import PrefixSearch, ending_of
-from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
+from tools.grading.judging.withdrawal import checks_guarantees, withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
@@ -41,7 +41,7 @@ class Reruns:
             if run and run.ending != "time":
                 kind = _kind_of_failure(test.shown, run)
                 if kind in kinds:
-                    test = test.with_shown(test.shown._replace(rerun_skipped=True))
+                    test = test.with_shown(test.shown._replace(rerun_limit=RerunLimit.SKIPPED))
                 else:
                     kinds.add(kind)
                     case = test.case.with_pattern(submission.rules.pattern)
@@ -68,7 +68,8 @@ class Reruns:
         tests = []
         for test in self._tests:
             if search := self._searches.get(test.number):
-                test = test.with_shown(search.mark._replace(rerun_unfinished=test.number in self._unfinished))
+                limit = RerunLimit.OUT_OF_TIME if test.number in self._unfinished else None
+                test = test.with_shown(search.mark._replace(rerun_limit=limit))
             tests.append(test)
         return withdraw_if_misaligned(tests)
 
@@ -95,11 +96,14 @@ class Reruns:
 
 def withdraw_if_misaligned(tests: Sequence[CaseResult]) -> list[CaseResult]:
     """Withdraw a submission's unconfirmed findings, if one of its visible tests has missing or extra answers."""
-    is_misaligned = any(mark.is_misaligned for test in tests if not test.is_hidden for mark in test.marks)
+    is_misaligned = any(
+        mark.alignment is Alignment.MISALIGNED for test in tests if not test.is_hidden for mark in test.marks
+    )
     if not is_misaligned:
         return [*tests]
     return [replace(test, marks=tuple(map(withdraw_if_unconfirmed, test.marks))) for test in tests]
 
 
 def _kind_of_failure(mark: Mark, run: RunResult) -> Hashable:
-    return tuple(violation.kind for violation in mark.violations), mark.is_closest_match, ending_of(run)
+    has_closest_matches = mark.is_closest_match and not checks_guarantees(mark)
+    return tuple(violation.kind for violation in mark.violations), has_closest_matches, ending_of(run)

@@ -68,6 +68,10 @@ class RunViolation(NamedTuple):
     """The other script lines that the argument needs."""
     is_conditional: bool = False
     """Whether this guarantee is violated only if the earlier answers among the `lines` are right."""
+    hint: str = ""
+    """A question that names the usual causes. The output can't tell which of them it is."""
+    gist: str = ""
+    """The part of the `message` to show in a list of failures, unless that is all of it."""
 
     @property
     def headline(self) -> str:

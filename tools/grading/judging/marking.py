@@ -5,6 +5,7 @@ import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from enum import Enum, IntEnum, auto
 from itertools import islice, pairwise
 from typing import NamedTuple
 
@@ -65,15 +66,38 @@ _Answers = tuple[tuple[int, str], ...]
 """Script lines with their answers."""
 
 
+class Alignment(IntEnum):
+    """What is known about which command printed which lines, in the order of growing doubt."""
+
+    CONFIRMED = -1
+    """Reruns have shown that the commands really printed the answers that violate a guarantee."""
+    ASSUMED = 0
+    """Nothing suggests that a line belongs to another command than it seems to."""
+    AMBIGUOUS = 1
+    """The output can be divided into answers in several ways, or another run of the program is misaligned."""
+    MISALIGNED = 2
+    """Answers are missing or extra, or a rerun has shown that a command printed other lines than it seemed to."""
+
+
+class RerunLimit(Enum):
+    """Why a failed test didn't get all of its reruns."""
+
+    SKIPPED = auto()
+    """An earlier test has the same kind of failure."""
+    OUT_OF_TIME = auto()
+
+
 class Difference(NamedTuple):
     """A question whose answer is wrong or missing, or is one of several that can't all be right."""
 
     line: int
     text: str
     expected: tuple[str, ...]
-    """Alternative correct answers, each of one or more lines. Empty if only the guarantees are checked."""
+    """Alternative correct answers, of which "" is an empty store. There are none if only the guarantees are checked."""
     got: str
+    """Empty if no line answers the question."""
     why: tuple[str, ...] = ()
+    """Why this answer is wrong."""
     unmatched: tuple[str, ...] = ()
     """Lines that were printed at this point but match no command."""
     more_expected: int = 0
@@ -82,11 +106,19 @@ class Difference(NamedTuple):
     more_unmatched: int = 0
     rivals: tuple[int, ...] = ()
     """Only in records of 0.11.0 and earlier: other script lines whose answers may be the wrong one instead."""
+    reasons: tuple[str, ...] = ()
+    """How a correct run arrives at the expected answer."""
+    more_reasons: int = 0
 
     @property
     def got_text(self) -> str:
         """The answer as shown to students."""
-        return "(no matching line)" if self.got == NOTHING and self.unmatched else self.got
+        return self.got or ("(no matching line)" if self.unmatched else NOTHING)
+
+    @property
+    def expected_texts(self) -> list[str]:
+        """The correct answers as shown to students."""
+        return [answer or NOTHING for answer in self.expected]
 
 
 class Mark(NamedTuple):
@@ -124,21 +156,13 @@ class Mark(NamedTuple):
     """If the script is long: its lines that bear on the faults that are shown, each with its shortened answer or ""."""
     has_right_line: bool = False
     """If a failed run was compared with the correct outputs: whether it printed a line of one of them."""
-    is_misaligned: bool = False
-    """Whether answers are missing or extra, or a rerun has shown that a command printed other lines than it seemed."""
-    is_ambiguous: bool = False
-    """Whether it is uncertain which command printed which lines."""
-    is_confirmed: bool = False
-    """Whether reruns have shown that the commands really printed the answers that violate a guarantee."""
-    rerun_skipped: bool = False
-    """Whether the test was not rerun, because an earlier one has the same kind of failure."""
-    rerun_unfinished: bool = False
-    """Whether the time for reruns ran out before those of this test were done."""
+    alignment: Alignment = Alignment.ASSUMED
+    rerun_limit: RerunLimit | None = None
 
     @property
     def is_closest_match(self) -> bool:
         """Whether the quoted answers are those that score best, and need not be what their commands printed."""
-        return self.is_ambiguous or any(difference.rivals for difference in self.differences)
+        return self.alignment >= Alignment.AMBIGUOUS or any(difference.rivals for difference in self.differences)
 
     @property
     def share(self) -> float:
@@ -187,7 +211,8 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     if not violations:
         return Mark(True, 1, 1, notes=tuple(verdict.notes))
     result = _failed_mark(case, violations, verdict.answers)
-    result = result._replace(output=_start_of_output(run.stdout), is_misaligned=verdict.is_misaligned)
+    alignment = Alignment.MISALIGNED if verdict.is_misaligned else Alignment.ASSUMED
+    result = result._replace(output=_start_of_output(run.stdout), alignment=alignment)
     if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
         result = result._replace(notes=(*result.notes, *notes_of_stderr(run)))
     has_answers = case.questions and run.stdout.strip()
@@ -231,8 +256,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     scored = _prefer_natural_division(case, output, scored, divisions)
     matched, _, gained, total, _ = scored
     interrupted = _interrupted_answer(case, run, matched)
-    is_ambiguous = bool(output.noise) or not _is_only_division(matched, divisions)
-    differences = tuple(_differences(case, output, scored, is_ambiguous, interrupted, explain))
+    alignment = _alignment(output, matched, divisions)
+    differences = tuple(_differences(case, output, scored, alignment >= Alignment.AMBIGUOUS, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
@@ -252,8 +277,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
         tuple(notes),
         output=_start_of_output(run.stdout),
         has_right_line=_has_right_line(case, output),
-        is_misaligned=divisions is not None and not divisions.is_well_formed,
-        is_ambiguous=is_ambiguous,
+        alignment=alignment,
     )
     # A crash need not be where the output ends, so an answer that it may have cut off gets no excerpt.
     if differences and not (crashed and _may_be_lost(case, differences[0], interrupted)):
@@ -328,7 +352,7 @@ def _reasons_that_hold(case: Case, wrong: set[int], is_ambiguous: bool) -> dict[
 def _may_be_lost(case: Case, difference: Difference, interrupted: int | None) -> bool:
     """Check whether a crash may be all that is wrong with an answer."""
     is_interrupted = interrupted is not None and case.questions[interrupted].line == difference.line
-    return is_interrupted or difference.got == NOTHING
+    return is_interrupted or not difference.got
 
 
 def _has_right_line(case: Case, output: ParsedOutput) -> bool:
@@ -399,11 +423,14 @@ def _divisions(case: Case, output: ParsedOutput, cut_off: bool) -> Divisions | N
     return Divisions(case, output.answers, cut_off)
 
 
-def _is_only_division(matched: Matched, divisions: Divisions | None) -> bool:
-    """Check that the format allows the division that was marked, and no other."""
-    if divisions is None or matched.extra:
-        return False
-    return [*divisions.ends.values()] == [[end] for _, end in matched.spans]
+def _alignment(output: ParsedOutput, matched: Matched, divisions: Divisions | None) -> Alignment:
+    """Say whether the format allows no division at all, only the one that was marked, or others."""
+    if divisions is not None and not divisions.is_well_formed:
+        return Alignment.MISALIGNED
+    if divisions is None or matched.extra or output.noise:
+        return Alignment.AMBIGUOUS
+    is_only_division = [*divisions.ends.values()] == [[end] for _, end in matched.spans]
+    return Alignment.ASSUMED if is_only_division else Alignment.AMBIGUOUS
 
 
 def _natural_ends(divisions: Divisions | None) -> list[int]:
@@ -539,7 +566,7 @@ def _character_name(character: str) -> str:
 
 
 def _format_answer(answer: Sequence[bytes] | None) -> str:
-    return "\n".join(map(to_text, answer)) if answer else NOTHING
+    return "\n".join(map(to_text, answer or ()))
 
 
 def _first_answers(answers: Iterable[tuple[int, Sequence[bytes] | None]]) -> _Answers:

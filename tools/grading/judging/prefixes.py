@@ -36,7 +36,7 @@ from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import ALL_CORRECT, NOTHING, RERUN, Difference, Mark, is_correct
+from tools.grading.judging.marking import RERUN, Alignment, Difference, Mark, is_correct
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.output_faults import check_output, is_valid
 from tools.grading.judging.withdrawal import checks_guarantees, withdraw, withdraw_if_unconfirmed
@@ -90,13 +90,13 @@ class PrefixSearch:
         ends_output = self._runs[self._case.numbers.index(last) + 1].stdout == self._original.stdout
         may_be_incomplete = ends_output and self._case.commands[last].name == "printStore"
         if self._checks_guarantees and not may_be_incomplete:
-            self.mark = self.mark._replace(is_confirmed=True)
+            self.mark = self.mark._replace(alignment=Alignment.CONFIRMED)
         return True
 
     def _refute(self, line: int) -> Rerunning[None]:
         """Withdraw a finding that misquotes this line, unless further runs show that the program's output varies."""
         before = self.mark
-        self.mark = withdraw_if_unconfirmed(before._replace(is_misaligned=True))  # in case the time runs out
+        self.mark = withdraw_if_unconfirmed(before._replace(alignment=Alignment.MISALIGNED))  # if the time runs out
         if not (yield from self._always_prints_the_same(line)):
             self.mark = before
 
@@ -232,7 +232,7 @@ class PrefixSearch:
     def _report_wrong_format(self, line: int, printed: ParsedOutput, fault: str) -> None:
         """Name the line that *printed* a malformed answer. A finding about the guarantees assumed that none did."""
         if not _as_answer(self._case, line, printed).is_well_formed:
-            self.mark = self.mark._replace(is_misaligned=True)
+            self.mark = self.mark._replace(alignment=Alignment.MISALIGNED)
         if self._checks_guarantees:
             self.mark = withdraw(self.mark)
         self._add(Kind.FORMAT, line, fault)
@@ -250,7 +250,7 @@ class PrefixSearch:
             excerpt = {line: ""} | dict(mark.excerpt)
             mark = mark._replace(excerpt=tuple(sorted(excerpt.items())))
         notes = [*mark.notes]
-        notes.insert(1 if ALL_CORRECT in notes else 0, sentence)  # That note announces the others.
+        notes.insert(1 if mark.sole_fault else 0, sentence)  # Its first note announces the others.
         self.mark = mark._replace(notes=tuple(notes))
 
 
@@ -273,7 +273,7 @@ def _other_command(case: Case, line: int) -> bytes:
 
 def _is_as_quoted(printed: ParsedOutput, quote: Difference) -> bool:
     """Compare what a command printed with a quote. The quote also has the keys that a program has left out."""
-    quoted = [] if quote.got == NOTHING else from_text(quote.got).split(b"\n")
+    quoted = from_text(quote.got).split(b"\n") if quote.got else []
     if len(quoted) != len(printed.answers):
         return False
     pairs = zip(quoted, printed.answers, strict=True)

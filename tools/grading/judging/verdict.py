@@ -6,7 +6,7 @@ from base.system.display import printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
-from tools.grading.judging.format_faults import name_line
+from tools.grading.judging.format_faults import describe_noise, name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.output_faults import OutputVerdict, check_output
@@ -43,6 +43,13 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
         violations = [violations[0]._replace(message=" ".join([violations[0].message, *_stderr_notes(case, run)]))]
     notes = describe_ending(run, answers_missing=False)
     return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
+
+
+def describe_symptoms(case: Case, run: RunResult) -> list[str]:
+    """Describe a run that answered no get, for a reader who has no script: its end, its output and its stderr."""
+    output = ParsedOutput(case, run.stdout, cut_off=run.cut_off)
+    noise = [describe_noise(case, output, output.noise).message] if output.noise else []
+    return [*describe_ending(run, answers_missing=True), *noise, *_stderr_notes(case, run._replace(hint=""))]
 
 
 def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:

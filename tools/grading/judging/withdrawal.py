@@ -5,7 +5,7 @@ one test may do so in any other, even where the output happens to be well-formed
 """
 
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import Alignment, Mark
 
 _WITHOUT_QUOTES = Kind.CRASH, Kind.HANG, Kind.FORMAT
 """These findings hold however the output is divided into answers."""
@@ -24,14 +24,14 @@ def checks_guarantees(mark: Mark) -> bool:
 
 def withdraw_if_unconfirmed(mark: Mark) -> Mark:
     """Return a mark that says of no answer that a certain command printed it, unless reruns have confirmed that."""
-    if mark.correct or mark.is_confirmed:
+    if mark.correct or mark.alignment is Alignment.CONFIRMED:
         return mark
     return withdraw(mark, instead=(_UNCLEAR,))
 
 
 def withdraw(mark: Mark, instead: tuple[RunViolation, ...] = ()) -> Mark:
     """Replace a mark's finding about the guarantees. In a comparison of outputs, turn answers into closest matches."""
-    mark = mark._replace(is_ambiguous=True)
+    mark = mark._replace(alignment=max(mark.alignment, Alignment.AMBIGUOUS))
     if not checks_guarantees(mark):
         return mark
     first, *others = mark.violations

@@ -1,11 +1,10 @@
 """Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
-import re
 from collections.abc import Iterator, Sequence
 
 from base.system.display import listed
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import RERUN, Mark
+from tools.grading.judging.marking import Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
@@ -13,17 +12,13 @@ _MAX_NAMES = 3
 
 NO_ANSWER = "it answered no get"
 
-_BEFORE_STDERR = re.compile(r"(?=First error on stderr: |End of stderr: )")
-_BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z])")
-_SCRIPT_LINE = re.compile(r"(?<![Oo]utput )\blines? \d")
-
 
 def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
     """Say why the lost points may not be the author's fault, so that there is no mark, or return ""."""
     failed = [test for test in tests if test.share < 1]
     if silent := _tests_without_answers(tests):
         visible = [test for test in silent if test.case.settings.visibility == "visible"]  # Students read this too.
-        return _with_error(NO_ANSWER, [test.shown.for_student() for test in visible])
+        return _with_error(NO_ANSWER, visible)
     if failed and submission.doubts:
         return "; ".join(submission.doubts)
     if failed and submission.guess and not any(map(_has_right_answer, tests)):
@@ -39,21 +34,9 @@ def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
     return asking
 
 
-def _with_error(text: str, marks: Sequence[Mark]) -> str:
-    """Append the notes of the first mark that has any. The text is shown without a script, so it cites none."""
-    for mark in marks:
-        notes = [note for note in mark.notes if not note.startswith(RERUN)]
-        if sentences := [sentence for note in notes for sentence in _without_script_lines(note)]:
-            return f"{text}. {' '.join(sentences)}"
-    return text
-
-
-def _without_script_lines(note: str) -> list[str]:
-    """Return the sentences of a note that cite no line of the script. A quote of stderr cites the program's lines."""
-    own_words, *quotes = _BEFORE_STDERR.split(note)
-    sentences = _BETWEEN_SENTENCES.split(own_words)
-    kept = [sentence for sentence in sentences if sentence and not _SCRIPT_LINE.search(sentence)]
-    return [text.strip() for text in (*kept, *quotes)]
+def _with_error(text: str, tests: Sequence[CaseResult]) -> str:
+    """Append the symptoms of the first test that has any."""
+    return next((f"{text}. {' '.join(test.symptoms)}" for test in tests if test.symptoms), text)
 
 
 def _check_guess(submission: Submission) -> str:
@@ -88,7 +71,7 @@ def _doubts_about_the_program(submission: Submission, tests: Sequence[CaseResult
     silent = _tests_without_answers(tests)
     reason = doubt(submission, tests)
     if silent:  # The teacher may see the errors of hidden tests too.
-        reason = _with_error(NO_ANSWER, [test.shown for test in silent])
+        reason = _with_error(NO_ANSWER, silent)
     if reason:
         yield reason
     if silent and submission.guess:

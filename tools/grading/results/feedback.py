@@ -233,7 +233,7 @@ def _difference(difference: Difference, answer_label: str) -> Iterator[str]:
     if difference.unmatched:
         unmatched = _lines("\n".join(difference.unmatched), sys.maxsize)
         yield f"<tr><th>unmatched</th><td><code>{unmatched}</code>{_rest(difference.more_unmatched, 'line')}</td></tr>"
-    for index, expected in enumerate(difference.expected):
+    for index, expected in enumerate(difference.expected_texts):
         yield f"<tr><th>{'or' if index else 'expected'}</th><td><code>{_lines(expected)}</code></td></tr>"
     if difference.more_expected:
         yield f"<tr><th>or</th><td>{more(difference.more_expected, 'correct answer')}</td></tr>"
@@ -268,15 +268,14 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
         expected = [*map(from_text, difference.expected)]
         if line is None:
             return {}
-        own_answer = line.output or NOTHING.encode()
-        if expected and own_answer not in expected:
+        if expected and line.output not in expected:
             return {}
         operation = timeline.events[line.event].operation
         if operation is None:
             labels[line.event] = f"✗ {_store_label(difference.text, difference.got)}"
             continue
         done = timeline.operations[operation]
-        got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
+        got = difference.got.removeprefix(f"{done.key}:") if difference.got else "no answer"
         label = f"✗ {one_line(got)}"
         if expected:
             right = done.value if done.outcome == "value" else done.outcome
@@ -329,7 +328,7 @@ def _without_choices(timeline: RunTimeline, case: Case) -> RunTimeline:
 
 def _store_label(command: str, answer: str) -> str:
     entries = ", ".join(answer.split("\n"))
-    return one_line(command if answer == NOTHING else f"{command}: {entries}")
+    return one_line(f"{command}: {entries}" if answer else command)
 
 
 def _text(text: str, limit: int = _MAX_LINE_LENGTH) -> str:

@@ -16,7 +16,7 @@ from typing import Any
 
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.judging.marking import NOTHING, Difference, Mark, RerunLimit
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
 one_line = partial(printable, limit=500, ellipsis="…")
@@ -86,9 +86,9 @@ def text(result: SubmissionResult) -> Iterator[str]:
 
 def limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
     """Yield a sentence for each reason why the feedback on some of these runs may lack a line."""
-    if any(mark.rerun_skipped for mark in marks):
+    if any(mark.rerun_limit is RerunLimit.SKIPPED for mark in marks):
         yield "Start with the first failed test. Only the first of each kind of failure was rerun to locate its fault."
-    if any(mark.rerun_unfinished for mark in marks):
+    if any(mark.rerun_limit is RerunLimit.OUT_OF_TIME for mark in marks):
         yield "The time for reruns ran out, so the feedback may not name the failing command."
 
 
@@ -131,8 +131,8 @@ def failure_details(result: CaseResult) -> Iterator[str]:
     mark = result.shown
     for note in mark.notes:
         yield one_line(note)
-    wrong = [item for item in mark.differences if item.got != NOTHING]
-    unanswered = [item for item in mark.differences if item.got == NOTHING]
+    wrong = [item for item in mark.differences if item.got]
+    unanswered = [item for item in mark.differences if not item.got]
     answer_label = "closest" if mark.is_closest_match else "got"
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
         yield from _describe(difference, answer_label)
@@ -148,7 +148,7 @@ def _more_lines_have(number: int) -> str:
 
 def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
     yield one_line(f"line {difference.line}: {difference.text}")
-    for index, text in enumerate(difference.expected):
+    for index, text in enumerate(difference.expected_texts):
         yield from _labelled("or" if index else "expected", text)
     yield from _labelled(answer_label, difference.got_text)
     yield from _labelled("unmatched", "\n".join(difference.unmatched))
@@ -211,8 +211,8 @@ def _test(result: CaseResult) -> dict[str, Any]:
             {
                 "line": item.line,
                 "command": item.text,
-                "expected": list(item.expected),
-                "came": item.got,
+                "expected": item.expected_texts,
+                "came": item.got or NOTHING,
                 "closest_match": shown.is_closest_match,
                 "unmatched": list(item.unmatched),
                 "why": list(item.why),

@@ -24,6 +24,8 @@ class CaseResult:
     """Whether any run answered a get, rightly or wrongly. A record doesn't store this."""
     failed_runs: Mapping[Mark, RunResult] = field(default_factory=dict)
     """The run behind each failed mark, until the reruns begin."""
+    symptoms: tuple[str, ...] = ()
+    """If no run answered a get: what the first one did instead, without citing the script. It is not stored."""
 
     @property
     def correct_runs(self) -> int:
@@ -73,6 +75,7 @@ def combine_runs(case: Case, number: int, runs: Sequence[CaseResult]) -> CaseRes
         marks=tuple(mark for run in runs for mark in run.marks),
         seconds=round(sum(run.seconds for run in runs), 3),
         has_answers=any(run.has_answers for run in runs),
+        symptoms=runs[0].symptoms,
         failed_runs={mark: failed for run in runs for mark, failed in run.failed_runs.items()},
     )
 

@@ -18,7 +18,7 @@ from tools.grading.execution.grader import Grader, run_once
 from tools.grading.execution.reruns import Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.guarantees import Kind
-from tools.grading.judging.marking import RERUN
+from tools.grading.judging.marking import RERUN, RerunLimit
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 
@@ -73,8 +73,8 @@ def test_only_the_first_test_of_each_kind_is_rerun_while_there_is_time() -> None
             ((_, run),) = workers.run([job])
             run = run._replace(seconds=1)
         marks = [test.shown for test in reruns.results()]
-        flags = [{"L": RERUN in str(one.notes), "S": one.rerun_skipped, "T": one.rerun_unfinished} for one in marks]
-        return "".join("".join(filter(one.get, one)) or "-" for one in flags)
+        limits = {RerunLimit.SKIPPED: "S", RerunLimit.OUT_OF_TIME: "T", None: ""}
+        return "".join("L" * (RERUN in str(one.notes)) + limits[one.rerun_limit] or "-" for one in marks)
 
     with Workers(1) as workers:
         tests = [replace(run_once(ann, workers, Limits(), one), number=at) for at, one in enumerate(cases, 1)]

@@ -81,12 +81,12 @@ def test_empty_output_scores_zero() -> None:
     result = marked(b"", script=b"joinServer 3\nprintStore 3\n" + SCRIPT)
     assert (result.correct, result.gained, result.total) == (False, 0, 7)
     assert wrong_lines(result) == [2, 9, 11, 12, 13, 14]
-    assert {difference.got for difference in result.differences} == {"(nothing)"}
+    assert {difference.got for difference in result.differences} == {""}
 
 
 def test_difference_fields() -> None:
     (difference,) = marked(CORRECT.replace(b"c:ERR_KEY", b"c:other")).differences
-    assert difference == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0, ())
+    assert difference == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0, (), (), 0)
 
 
 def test_lagging_answers_are_not_realigned() -> None:

@@ -15,7 +15,7 @@ from support.ready_made import answers_of, ready_made
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import ALL_CORRECT, RERUN, Mark, mark, summarize
+from tools.grading.judging.marking import ALL_CORRECT, RERUN, Alignment, Mark, mark, summarize
 from tools.grading.running.program import RunResult
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\n"
@@ -36,7 +36,7 @@ def test_violations_keep_their_findings(bug: type[Plain]) -> None:
         if before.violations:
             after, runs = explained(case, program)
             assert before.violations[0].line and runs <= 12, (case.name, after.notes)
-            assert after._replace(is_confirmed=False) == before, (case.name, after.notes)
+            assert after._replace(alignment=Alignment.ASSUMED) == before, (case.name, after.notes)
 
 
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])
@@ -66,7 +66,7 @@ def test_announcement_precedes_the_reasons() -> None:
 def test_truncated_value_is_not_called_a_wrong_number_of_lines(check: str) -> None:
     case = make_case(START + b"put 5 x " + b"a" * 200 + b"\nget 5 x", check=check)
     result, _ = explained(case, FaultyProgram({6: ["x:" + "a" * 100]}))
-    assert "one line" not in str(result.notes) and not result.is_misaligned
+    assert "one line" not in str(result.notes) and result.alignment is not Alignment.MISALIGNED
     assert {6} == {*(row.line for row in result.differences), *(n for one in result.violations for n in one.lines)}
 
 
@@ -114,7 +114,7 @@ def test_control_for_stabilize_is_a_silent_command() -> None:
 def test_empty_store_at_the_end_confirms_nothing(rest: bytes, is_confirmed: bool) -> None:
     case = make_case(START + b"put 5 x a\nprintStore 0" + rest, check="guarantees")
     result, _ = explained(case, FaultyProgram({7: ["z:ERR_KEY"]}))
-    assert (result.violations[0].line, result.is_confirmed) == (6, is_confirmed)
+    assert (result.violations[0].line, result.alignment is Alignment.CONFIRMED) == (6, is_confirmed)
 
 
 def test_control_run_waits_for_the_same_answers() -> None:
@@ -139,7 +139,7 @@ def test_debug_line_that_only_a_later_answer_exposes() -> None:
     assert mark(case, program(case)).violations[0].lines == (6, 8)
     result, _ = explained(case, program)
     assert not result.differences and result.violations[0].kind is Kind.UNCLEAR
-    assert result.is_misaligned
+    assert result.alignment is Alignment.MISALIGNED
     longer = make_case(script + b"\nget 5 z", check="guarantees")  # Its output is malformed, which remains the finding.
     assert explained(longer, program)[0].notes == mark(longer, program(longer)).notes
 
@@ -163,13 +163,14 @@ def test_wrong_answer_and_crash_are_both_reported() -> None:
 def test_wrong_value_takes_three_reruns_and_keeps_its_mark(check: str) -> None:
     case = make_case(b"\n".join(GETS.script), check=check)
     program = FaultyProgram(answers_of(Plain(), case), {8: ["x:ERR_KEY"], 40: ["x:ERR_KEY"]})
-    assert explained(case, program) == (mark(case, program(case))._replace(is_confirmed=check == "guarantees"), 3)
+    alignment = Alignment.CONFIRMED if check == "guarantees" else Alignment.ASSUMED
+    assert explained(case, program) == (mark(case, program(case))._replace(alignment=alignment), 3)
 
 
 def test_both_answers_of_a_contradiction_are_measured() -> None:
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
     case, program = make_case(script, check="guarantees"), FaultyProgram({7: ["x:b"], 8: ["x:a"]})
-    assert explained(case, program) == (mark(case, program(case))._replace(is_confirmed=True), 4)
+    assert explained(case, program) == (mark(case, program(case))._replace(alignment=Alignment.CONFIRMED), 4)
 
 
 def test_answer_that_only_the_expected_outputs_forbid_is_the_first_fault() -> None:
@@ -239,7 +240,7 @@ def test_output_that_varies_refutes_no_quote() -> None:
     case = make_case(START + b"put 5 x a\nget 5 z\nprintStore 1\nput 5 y b", check="guarantees")
     leaks, is_late = FaultyProgram({6: ["z:ERR_KEY"], 7: ["x:a"]}), FaultyProgram({6: ["z:ERR_KEY"], 8: ["x:a"]})
     result, _ = explained(case, scripted(is_late, leaks))
-    assert (result.violations[0].kind, result.is_misaligned, result.is_confirmed) == (Kind.ISOLATION, False, False)
+    assert (result.violations[0].kind, result.alignment) == (Kind.ISOLATION, Alignment.ASSUMED)
 
 
 def test_other_notes_and_findings_are_kept() -> None:

@@ -123,8 +123,8 @@ def test_adjustable_settings_are_no_edit() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [
-        ('"version": 3', '"version": 4', "from a newer release"),
-        ('"version": 3', '"version": 0', "is damaged"),
+        ('"version": 4', '"version": 5', "from a newer release"),
+        ('"version": 4', '"version": 0', "is damaged"),
         ('"works"', '"other"', "is damaged"),
         ('"gained": 4', '"gained": "4"', "is damaged"),
         ('"seconds": 0', '"seconds": "0"', "is damaged"),

@@ -7,9 +7,9 @@ import pytest
 from support import cases
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
-from tools.grading.execution.grader import has_answers
+from tools.grading.execution.grader import _mark_run
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import RERUN, Mark, mark
+from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.doubts import concerns, doubt
 from tools.grading.results.scoring import CaseResult
@@ -19,8 +19,7 @@ ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
 
 
 def assess(run: RunResult, **settings: object) -> tuple[CaseResult, list[str]]:
-    case = cases.case(**settings)
-    result = CaseResult(case, 1, (mark(case, run),), 0, has_answers(case, run.stdout))
+    result = _mark_run(Submission("ann"), cases.case(**settings), run)
     return result, [*concerns(Submission("ann"), [result])]
 
 
@@ -216,9 +215,8 @@ def test_mark_of_a_guessed_program_does_not_depend_on_the_number_of_wrong_answer
 def test_reason_for_no_mark_cites_no_line_of_the_script(stderr: bytes, status: int, reason: str) -> None:
     result, _ = assess(RunResult(b"", stderr, "ended", status), check="guarantees")
     assert "(get 5 " in str(result.shown.notes)
-    result = result.with_shown(result.shown._replace(notes=(f"{RERUN}It crashed.", *result.shown.notes)))
     found = doubt(Submission("ann"), [result])
-    assert found.endswith(reason) and "(get 5 " not in found and RERUN not in found
+    assert found.endswith(reason) and "(get 5 " not in found
 
 
 def test_full_mark_confirms_a_guess() -> None:
@@ -227,7 +225,7 @@ def test_full_mark_confirms_a_guess() -> None:
 
 
 def test_silent_program_is_listed_with_its_first_error_and_the_guess() -> None:
-    tests = [with_marks(NONE._replace(notes=notes), has_answers=False) for notes in ((), ("It crashed.",))]
+    tests = [replace(with_marks(NONE, has_answers=False), symptoms=notes) for notes in ((), ("It crashed.",))]
     submission = Submission("ann", guess="a.py was used.")
     reason, guess = concerns(submission, tests)
     assert reason == doubt(submission, tests) == "it answered no get. It crashed." and guess.endswith("a.py was used.")

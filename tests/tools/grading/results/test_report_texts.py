@@ -12,7 +12,7 @@ from support.cases import case
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.judging.marking import Difference, Mark, RerunLimit
 from tools.grading.record.typed_json import from_json, to_json
 from tools.grading.results import reporters
 from tools.grading.results.feedback import failure_page, render_pages
@@ -23,7 +23,7 @@ LONG = b"joinServer 0\njoinClient 5 0" + b"\nget 5 a" * 59
 
 PASSED = Mark(True, 1, 1)
 BROKEN = Mark(False, 0, 1, notes=("It exited.", "Set a pattern."), advice=("Set a pattern.",))
-OLD_TIE = Difference(4, "get 5 a", ("a:b", "a:c"), NOTHING, ("It is <b>.", "Or c."), ("hello",), 1, 2, 3, rivals=(3,))
+OLD_TIE = Difference(4, "get 5 a", ("a:b", "a:c"), "", ("It is <b>.", "Or c."), ("hello",), 1, 2, 3, rivals=(3,))
 """As a record of 0.11.0 may have it."""
 
 
@@ -38,7 +38,7 @@ def results(*tests: tuple[str, Case, tuple[Mark, ...]]) -> tuple[CaseResult, ...
 
 def whole_class() -> list[SubmissionResult]:
     short, long, hidden = case(SHORT), case(LONG), case(SHORT, visibility="hidden")
-    many = (*map(wrong, range(3, 10)), wrong(10, NOTHING), wrong(11, NOTHING))
+    many = (*map(wrong, range(3, 10)), wrong(10, ""), wrong(11, ""))
     witness = RunViolation(Kind.MONOTONIC_READS, 5, "Stale.", lines=(4, 5))
     stale = Mark(False, 0, 1, (wrong(4), wrong(5)), ("Stale.",), (witness,), excerpt=((2, ""), (4, "a:x"), (5, "a:y")))
     crash = Mark(False, 0, 1, notes=("It crashed.",), violations=(RunViolation(Kind.CRASH, 0, "", lines=(2,)),))
@@ -47,11 +47,11 @@ def whole_class() -> list[SubmissionResult]:
         ("tie", short, (Mark(False, 0, 1, (OLD_TIE,), ("A note.",), output="hello", suggested_pattern="x"),)),
         ("many", long, (Mark(False, 50, 59, many, excerpt=((2, ""), (3, "a:x"))),)),
         ("stale", long, (stale,)),
-        ("crash", long, (crash._replace(excerpt=((2, ""),), rerun_unfinished=True),)),
+        ("crash", long, (crash._replace(excerpt=((2, ""),), rerun_limit=RerunLimit.OUT_OF_TIME),)),
         ("flaky", long, (PASSED, crash)),
         ("silent", case(b"joinServer 0"), (Mark(False, 0, 1),)),
         ("broken", short, (BROKEN,)),
-        ("broken_again", short, (BROKEN._replace(rerun_skipped=True),)),
+        ("broken_again", short, (BROKEN._replace(rerun_limit=RerunLimit.SKIPPED),)),
         ("later", case(SHORT, visibility="after_due_date"), (Mark(False, 0, 1),)),
         ("secret", hidden, (crash,)),
     )
@@ -131,7 +131,7 @@ def test_summary_counts_what_its_file_already_has(tmp_path: Path) -> None:
 
 
 def test_mark_in_a_record_of_0_11_0_loses_nothing() -> None:
-    tie = {"line": 4, "text": "get 5 a", "expected": ["a:b"], "got": NOTHING, "rivals": [3]}
+    tie = {"line": 4, "text": "get 5 a", "expected": ["a:b"], "got": "", "rivals": [3]}
     stored = {"correct": False, "gained": 0, "total": 1, "differences": [tie], "startup_error": "End of stderr: no"}
     mark = from_json(Mark, stored, Path())
     assert mark.is_closest_match and to_json(mark, Path()) == stored
