@@ -14,10 +14,9 @@ from control.output_paths import can_write
 from tools.grading.execution.grader import Grader
 from tools.grading.grade_options import GradeOptions
 from tools.grading.intake.downloads import SubmissionSource, find_sources
-from tools.grading.intake.locator import AMBIGUOUS
 from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import (
-    Fault,
+    Cause,
     Submission,
     SubmissionError,
     by_command,
@@ -126,7 +125,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
         check_result_paths(options, suite, [page for page in pages if can_write(page, options.feedback)])
         run.check(sheet)
         submissions = _prepare_class(options, suite, workers, sheet, due, display) if options.submissions else due
-        ungraded = _errors(submissions, [(one.problem, one.fault) for one in submissions], workers.folder)
+        ungraded = _errors(submissions, submissions, workers.folder)
         display.messages("error", ungraded)
         unmatched = (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched)
         display.messages("warning", unmatched)
@@ -141,7 +140,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
             stopped = error
 
     finished = [submissions[at] for at in sorted(results)]
-    errors = _errors(finished, [(one.problem, one.fault) for _, one in sorted(results.items())], workers.folder)
+    errors = _errors(finished, [results[at] for at in sorted(results)], workers.folder)
     display.messages("error", (error for error in errors if error not in ungraded))
     sheet, write_errors = run.finish(results, gradebook, display.progress)
     signals.install(signals.stop)
@@ -181,20 +180,22 @@ def _prepare_class(
     display.messages("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
     submissions = [replace(one, rules=suite.rules_of(table_of(one), options.master)) for one in due]
     submissions = prepare(submissions, workers, options.limits, options.python)
-    if len(submissions) == 1 and submissions[0].problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
+    if len(submissions) == 1 and submissions[0].cause is Cause.AMBIGUOUS and options.submissions[0].is_dir():
         hint = f"if it is a folder of submissions, give {options.submissions[0]}/*"
         return [replace(submissions[0], problem=f"{submissions[0].problem}; {hint}")]
     return submissions
 
 
-def _errors(submissions: Sequence[Submission], problems: Sequence[tuple[str, Fault]], scratch: Path) -> list[str]:
+def _errors(
+    submissions: Sequence[Submission], findings: Sequence[Submission | RecordedResult], scratch: Path
+) -> list[str]:
     """Describe the problems that are errors, with the paths that the teacher has given."""
 
     def label(submission: Submission) -> object:
         is_given_by_path = submission.origin and not submission.origin.is_relative_to(scratch)
         return submission.origin if is_given_by_path else submission.name
 
-    return errors_of((label(one), *problem) for one, problem in zip(submissions, problems, strict=True))
+    return errors_of(zip(map(label, submissions), findings, strict=True))
 
 
 def _grade(

@@ -126,7 +126,7 @@ class TrialRunner:
         )
         for job, run in self._workers.run(jobs):
             if failure := failure_of_run(run):
-                raise GraderError(failure)
+                raise failure
             if _CMAKE_ERROR.search(run.full_stderr):
                 raise GraderError(
                     "CMake failed while the program was starting, so an old binary may have run. "

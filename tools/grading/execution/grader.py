@@ -21,7 +21,7 @@ from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import describe_symptoms
 from tools.grading.results.scoring import CaseResult, SubmissionResult, combine_runs, result_of
-from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
+from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
 from tools.grading.running.workers import Workers
 from tools.grading.running.workspace import Job
@@ -166,7 +166,7 @@ def _mark_run(
 ) -> CaseResult:
     """Return the result of a single run, as that of test number 1. Raises GraderError."""
     if failure := failure_of_run(run):
-        raise GraderError(failure)
+        raise failure
     own_case = case.with_pattern(submission.rules.pattern)
     marked = mark(own_case, run, explain)
     is_answered = bool(marked.suggested_pattern) or has_answers(own_case, run.stdout)

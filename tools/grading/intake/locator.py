@@ -29,8 +29,6 @@ from tools.grading.running.software import shebang
 PROGRAMS = ("master", "master.py")
 """The default programs, in order of preference."""
 
-AMBIGUOUS = "the program is ambiguous"
-
 _BUILD_FILES = {
     "make": ("Makefile", "GNUmakefile"),
     "cmake": ("CMakeLists.txt",),
@@ -69,6 +67,8 @@ class Location(NamedTuple):
     """Reports which candidate was used, unless there was nothing else."""
     problem: str = ""
     """Why no candidate could be chosen."""
+    is_ambiguous: bool = False
+    """Whether the problem is that there are several."""
     doubts: tuple[str, ...] = ()
     """Why another program may be meant."""
 
@@ -110,7 +110,8 @@ class Locator:
             return Location(self.root, problem=next(iter(unseen), ""))
         names = self._names(candidates)
         if len(candidates) > 1:
-            return Location(self.root, problem=f"{AMBIGUOUS}: the candidates are {abbreviate(names)}")
+            problem = f"the program is ambiguous: the candidates are {abbreviate(names)}"
+            return Location(self.root, problem=problem, is_ambiguous=True)
         ((folder, path),) = candidates
         is_obvious = folder == self.root and (not any_name or len(visible_entries(folder)) == 1)
         deeper = [] if is_obvious else [one for level in levels for one in level]

@@ -31,7 +31,7 @@ from tools.grading.intake.uploads import make_scripts_executable, remove_mac_met
 from tools.grading.judging.crashes import failure_lines, plain_text
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import folders
-from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
+from tools.grading.running.grader_failures import BugError, GraderError, concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
 from tools.grading.running.program import Input, Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -63,6 +63,21 @@ class Fault(Enum):
     """There is nothing to run. That is a mark of 0, not an error."""
     SETUP = auto()
     """The grading machine or the grader has failed. It is reported once, however many submissions it affects."""
+
+
+class Cause(Enum):
+    """The problems that get a treatment of their own. The text of a problem is only shown, so it may be reworded."""
+
+    AMBIGUOUS = auto()
+    """The submission has several programs."""
+    NO_ANSWER = auto()
+    """The program has answered no get."""
+    BUG = auto()
+    """Daadkvs itself has failed."""
+    UNFINISHED = auto()
+    """The run hasn't graded the submission yet, or was stopped first."""
+    OUTDATED = auto()
+    """The submission had a mark, but the tests have changed."""
 
 
 class SubmissionError(Exception):
@@ -114,6 +129,7 @@ class Submission:
     """Why it can't be started, or "" if it can."""
     fault: Fault = Fault.SUBMISSION
     """The kind of `problem`."""
+    cause: Cause | None = None
 
     def job(self, token: object, given: Input, limits: Limits) -> Job:
         """Return a job that runs this submission once."""
@@ -125,9 +141,10 @@ class Submission:
         """Return a copy with one more note, unless that is empty."""
         return replace(self, notes=(*self.notes, note)) if note else self
 
-    def ungraded(self, problem: str) -> Submission:
+    def ungraded(self, problem: str | GraderError) -> Submission:
         """Return a copy with a problem that is not its author's fault."""
-        return replace(self, problem=problem, fault=Fault.SETUP)
+        cause = Cause.BUG if isinstance(problem, BugError) else None
+        return replace(self, problem=str(problem), fault=Fault.SETUP, cause=cause)
 
 
 def choose_python(name: str) -> str:
@@ -191,7 +208,7 @@ def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Su
         for path in {path for paths in needs for path in paths}
     ]
     who = f"user {workers.user}" if workers.user else "the sandbox"
-    problems = {}
+    problems: dict[str, str | GraderError] = {}
     for job, result in workers.run(probes):
         if failure := failure_of_run(result):
             problems[job.token] = failure
@@ -295,7 +312,7 @@ def _locate(submission: Submission, root: Path) -> Submission:
         raise SubmissionError("the submission is empty", Fault.EMPTY)
     root, location = locator.root, locator.locate()
     if location.problem:
-        return replace(submission, problem=location.problem)
+        return replace(submission, problem=location.problem, cause=Cause.AMBIGUOUS if location.is_ambiguous else None)
     cwd = location.folder.relative_to(root)
     levels = [root / level for level in (cwd, *cwd.parents)]
     missing = [name for name in rules.files if not any(glob(name, root_dir=level) for level in levels)]

@@ -8,11 +8,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from base.system.display import listed, printable
-from tools.grading.intake.submissions import Fault
+from tools.grading.intake.submissions import Cause, Fault
 from tools.grading.record.marksheet import Marksheet, Row, is_draft
 from tools.grading.record.record import RowKey
 from tools.grading.record.recorded_submission import RecordedSubmission
-from tools.grading.results.doubts import NO_ANSWER
 from tools.grading.results.reporters import one_line
 from tools.grading.results.scoring import SubmissionResult, total_points
 
@@ -85,7 +84,9 @@ class AttentionList:
             *doubts,
             *self._about_match(row),
         ]
-        is_among_doubts = why_unchanged.startswith(NO_ANSWER)  # with more details
+        is_among_doubts = (
+            not result.has_mark and self._sheet.finding_of(row).cause is Cause.NO_ANSWER
+        )  # with more details
         if not is_among_doubts:
             reasons.append(why_unchanged)
         distinct = dict.fromkeys(reason for reason in reasons if reason)
@@ -140,7 +141,7 @@ class AttentionList:
         is_new_error = found.fault is not Fault.REVIEW and self._sheet.is_due(row) and not result.is_kept
         is_reported = self._without_errors and is_new_error
         is_hidden_by_canvas = self._sheet.is_anonymous and row.student is not None
-        return is_reported or is_hidden_by_canvas or found.problem.startswith(NO_ANSWER)
+        return is_reported or is_hidden_by_canvas or found.cause is Cause.NO_ANSWER
 
     def _about_hand_mark(self, row: Row, result: SubmissionResult) -> Iterator[str]:
         mark, work = row.hand_mark, self._sheet.work_of(row)

@@ -5,30 +5,17 @@ the work, and passes to the work's students once a class list names them. A mark
 stays with the work only if nobody else has a claim to it, as when a name was corrected or the list was left out.
 """
 
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
-from tools.grading.intake.roster import Student
 from tools.grading.record.record import ClassRecord, HandMark, RowKey
-
-_BY_ID = "student with the id "
-
-
-def student_keys(students: Sequence[Student]) -> dict[Student, list[str]]:
-    """Return the phrases that identify each student in a class list, the most lasting one first. They are stored."""
-    counts = Counter(key for student in students for key in set(_keys(student)))
-    return {student: [key for key in _keys(student) if counts[key] == 1] for student in students}
-
-
-def _keys(student: Student) -> Iterator[str]:
-    facts = [("id", student.id), *(("login", login) for login in student.logins)]
-    facts += [("name", student.name), ("submission", student.submission)]
-    yield from (f"student with the {kind} {value}" for kind, value in facts if value)
-    yield f"student {student.name} in row {student.row + 1}"
+from tools.grading.record.student_keys import KeyKind, StudentKey
 
 
 def assign_hand_marks(
-    record: ClassRecord, rows: Sequence[RowKey], by_student: Mapping[str, int], by_work: Mapping[str, Sequence[int]]
+    record: ClassRecord,
+    rows: Sequence[RowKey],
+    by_student: Mapping[StudentKey, int],
+    by_work: Mapping[str, Sequence[int]],
 ) -> tuple[dict[int, HandMark], list[HandMark]]:
     """Return the hand mark of each row that has one, by its index, and the marks whose students have no row.
 
@@ -37,7 +24,8 @@ def assign_hand_marks(
     assigned, orphans = {}, {}
     for mark in record.hand_marks:  # A later mark replaces an earlier one.
         key = mark.subject
-        indexes = _rows_of(key, by_student.get(key.student), by_work.get(key.work, []), rows, record)
+        own_row = by_student.get(key.student) if key.student else None
+        indexes = _rows_of(key, own_row, by_work.get(key.work, []), rows, record)
         if not indexes and key.student:
             orphans[key.student] = mark
         for at in indexes:
@@ -75,13 +63,13 @@ def _with_no_other_claim(
     key: RowKey, same_work: Sequence[int], rows: Sequence[RowKey], record: ClassRecord
 ) -> Sequence[int]:
     """Find the row of a student whose name was corrected or left out: the work's, unless it is someone else's."""
-    claimants = {mark.subject.student for mark in record.hand_marks if mark.subject.work == key.work} - {""}
+    claimants = {mark.subject.student for mark in record.hand_marks if mark.subject.work == key.work} - {None}
     has_one_owner = not key.is_shared and len(same_work) == 1 and len(claimants) <= 1
     if not key.work or not has_one_owner:
         return []
     student = rows[same_work[0]].student
     had_own_row = any(row.subject and row.subject.student == student for table in record.tables for row in table)
-    has_other_id = student.startswith(_BY_ID) and key.student.startswith(_BY_ID)
+    has_other_id = all(one and one.kind is KeyKind.ID for one in (student, key.student))
     if student and (had_own_row or has_other_id):
         return []
     return same_work

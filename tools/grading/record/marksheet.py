@@ -9,16 +9,16 @@ from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.owners import NO_SUBMISSION, Match, match_students
 from tools.grading.intake.platforms import Platform
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
-from tools.grading.intake.submissions import Fault
+from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
-from tools.grading.record.hand_marks import assign_hand_marks, student_keys
+from tools.grading.record.hand_marks import assign_hand_marks
 from tools.grading.record.latest import latest_works, named
 from tools.grading.record.record import ClassRecord, HandMark, RowKey, WrittenRow
-from tools.grading.record.recorded_submission import UNFINISHED, RecordedResult, RecordedSubmission, in_doubt
+from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, in_doubt
+from tools.grading.record.student_keys import StudentKey, student_keys
 from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.reporters import csv_rows, made_unique
 from tools.grading.results.scoring import SubmissionResult, total_points
-from tools.grading.running.grader_failures import BUG
 
 _NOTHING_HANDED_IN = RecordedResult(problem="nothing was handed in", fault=Fault.EMPTY)
 _NOT_COUNTED = in_doubt("it was not graded, because other work counted then")
@@ -77,7 +77,7 @@ class Marksheet:
         """The upload. It is dropped if it can't be written, so that nothing announces it."""
 
     def _explain_if_not_counted(self, work: RecordedSubmission) -> RecordedSubmission:
-        if work.id in self.superseded and work.result == UNFINISHED:
+        if work.id in self.superseded and work.result.cause is Cause.UNFINISHED:
             return replace(work, result=_NOT_COUNTED)
         return work
 
@@ -117,15 +117,15 @@ class Marksheet:
 
     def _assign_hand_marks(self) -> list[HandMark]:
         """Give each row its key and its hand mark, and drop the replaced marks. Return those that have no row."""
-        phrases = student_keys([row.student for row in self.rows if row.student])
+        keys = student_keys([row.student for row in self.rows if row.student])
         team_sizes = Counter(row.work_index for row in self.rows)
-        by_student: dict[str, int] = {}
+        by_student: dict[StudentKey, int] = {}
         by_work: defaultdict[str, list[int]] = defaultdict(list)
         for at, row in enumerate(self.rows):
-            key = RowKey(work="", digest="", student="")
+            key = RowKey(work="", digest="")
             if row.student:
-                key = key._replace(student=phrases[row.student][0], name=row.name)
-                by_student |= dict.fromkeys(phrases[row.student], at)
+                key = key._replace(student=keys[row.student][0], name=row.name)
+                by_student |= dict.fromkeys(keys[row.student], at)
             if work := self.work_of(row):
                 key = key._replace(work=work.id, digest=work.digest, is_shared=team_sizes[row.work_index] > 1)
             self.keys.append(key)
@@ -141,7 +141,7 @@ class Marksheet:
 
     def orphan_named(self, name: str) -> HandMark:
         """Find the hand mark that `--forget` means, if no submission has that name. Raises OutputError."""
-        found = [mark for mark in self.orphans.values() if name in (mark.subject.name, mark.subject.student)]
+        found = [mark for mark in self.orphans.values() if name in (mark.subject.name, str(mark.subject.student))]
         if len(found) != 1:
             known = abbreviate([*self.orphans, *self.record.names().values()]) or "none"
             raise OutputError(f"--forget: the record has no submission or former student {name!r}; it has {known}")
@@ -181,7 +181,7 @@ class Marksheet:
     def problems(self) -> list[str]:
         """Describe the submissions that have an error."""
         pairs = zip(self.submissions, self.works, strict=True)
-        return errors_of((submission.name, work.result.problem, work.result.fault) for submission, work in pairs)
+        return errors_of((submission.name, work.result) for submission, work in pairs)
 
     def depends_on(self, ids: set[str]) -> list[str]:
         """Return the titles whose marks come from one of these works, which this run wasn't given."""
@@ -267,14 +267,14 @@ class Marksheet:
         return result
 
 
-def errors_of(problems: Iterable[tuple[object, str, Fault]]) -> list[str]:
-    """Describe the problems that are errors, given with their submissions. A failure of the machine appears once."""
+def errors_of(findings: Iterable[tuple[object, Submission | RecordedResult]]) -> list[str]:
+    """Describe the problems that are errors, given with their labels. A failure of the machine appears once."""
     errors = []
-    for submission, problem, fault in problems:
-        if not problem or fault not in (Fault.SUBMISSION, Fault.SETUP):
+    for label, found in findings:
+        if not found.problem or found.fault not in (Fault.SUBMISSION, Fault.SETUP):
             continue
-        is_failure_of_machine = fault is Fault.SETUP and problem != BUG
-        errors.append(problem if is_failure_of_machine else f"{submission}: {problem}")
+        is_failure_of_machine = found.fault is Fault.SETUP and found.cause is not Cause.BUG
+        errors.append(found.problem if is_failure_of_machine else f"{label}: {found.problem}")
     return list(dict.fromkeys(errors))
 
 
@@ -285,7 +285,7 @@ def _by_label(marks: Sequence[HandMark], submissions: Iterable[str]) -> dict[str
     for mark in marks:
         name = mark.subject.name
         is_unique = bool(name) and counts[name] == 1
-        labelled[name if is_unique else mark.subject.student] = mark
+        labelled[name if is_unique else str(mark.subject.student)] = mark
     return labelled
 
 

@@ -26,12 +26,14 @@ from base.system.text import to_text
 from tools.grading.intake.archives import stem
 from tools.grading.intake.downloads import names_of
 from tools.grading.intake.platforms import Platform
+from tools.grading.intake.submissions import Cause
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.record.recorded_submission import RecordedSubmission, in_doubt
+from tools.grading.record.student_keys import StudentKey
 from tools.grading.results.gradebook import EnteredGrade
 
-OUTDATED = in_doubt("the tests have changed since it was graded, so grade it again")
+_OUTDATED = in_doubt("the tests have changed since it was graded", Cause.OUTDATED)
 
 _ADJUSTABLE = ("timeout", "runs", "per_line", "pattern", "visibility", "tags")
 """The settings that may change in order to grade one student again."""
@@ -67,8 +69,8 @@ class RowKey(NamedTuple):
     work: str
     """The `RecordedSubmission.id`, or "" for a student without work."""
     digest: str
-    student: str
-    """The first of the student's keys (hand_marks.py), or "" if the row has no student."""
+    student: StudentKey | None = None
+    """The first of the student's keys, if the row has a student."""
     name: str = ""
     """The student's name."""
     is_shared: bool = False
@@ -76,7 +78,7 @@ class RowKey(NamedTuple):
 
     @property
     def ends_with_team(self) -> bool:
-        """Whether a hand mark is dropped when its student leaves the team, as those from release 0.9.0 are."""
+        """Whether a hand mark is dropped when its student leaves the team. Only a migrated one lacks a name."""
         return self.is_shared and not self.name
 
 
@@ -155,7 +157,7 @@ class ClassRecord:
         works = list(self.works)
         for at, work in enumerate(works):
             if work.judged:
-                works[at] = replace(work, result=OUTDATED, kept=None)
+                works[at] = replace(work, result=_OUTDATED, kept=None)
         return replace(self, suite=suite, works=tuple(works))
 
     def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path]) -> ClassRecord:
@@ -177,7 +179,7 @@ class ClassRecord:
 
 def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
     """Check for a folder of submissions, or a damaged download, that was taken for one student's work."""
-    has_mark = work.judged or work.result == OUTDATED
+    has_mark = work.judged or work.result.cause is Cause.OUTDATED
     return not has_mark and not work.source.account and any(path.is_relative_to(work.source.path) for path in given)
 
 

@@ -15,12 +15,12 @@ from typing import Any
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
-from tools.grading.record.marks_version_3 import convert_marks
 from tools.grading.record.record import ClassRecord, SuiteStamp
+from tools.grading.record.record_version_3 import convert_record
 from tools.grading.record.typed_json import from_json, to_json
 
 VERSION = 4
-"""Version 2, of release 0.10.0, only lacks `ClassRecord.id` and `RecordedSubmission.changed`."""
+"""record_version_3.py converts versions 2 and 3. Version 2 only lacks fields that have defaults."""
 
 START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
 
@@ -110,7 +110,7 @@ def parse_record(data: Any, file: Path, tests: Path, given: Collection[Path]) ->
     if data["version"] not in (2, 3, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
         raise damaged(file)
     if data["version"] <= 3:
-        convert_marks(data)
+        convert_record(data)
     folders = dict.fromkeys([file.parent, Path(data["folder"])])
     records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
 

@@ -1,4 +1,4 @@
-"""Migrates the records of release 0.9.0, which have version 1. No other module knows how they differ.
+"""Migrates the records of release 0.9.0, which have version 1. No other module reads that version.
 
 That release put a copy of the record beside every output, as `.NAME.record`. If the output lay in a folder that is
 handed out, its copy went above that folder, as `.pages%marks.csv.record`. A copy counted only while its output existed.
@@ -9,6 +9,10 @@ So if a run is killed in between, the next one recognises the remaining copies b
 
 The CSV file is never changed here. The record keeps the rows as they were written, so the run that follows still finds
 the hand marks that were typed in since.
+
+Two things outlast the migration, so other modules know of them. A run without `--csv` leaves the copies, so grade.py
+and grading_run.py ask `copies_of` for them: to name one in an error, to hide them, and to protect their outputs. And a
+migrated hand mark of a team's member has no name, which `RowKey.ends_with_team` tells hand_marks.py.
 """
 
 import os

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from control.own_outputs import users_files
 from tools.grading.intake.downloads import SubmissionSource
-from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
-from tools.grading.results.doubts import NO_ANSWER, concerns, doubt
+from tools.grading.results.doubts import concerns, doubt
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 from tools.grading.running import folders
 
@@ -48,6 +48,8 @@ class RecordedResult:
     built: str = ""
     concerns: tuple[str, ...] = ()
     """What the teacher should check."""
+    cause: Cause | None = None
+    """The cause of the `problem`."""
 
     @property
     def has_mark(self) -> bool:
@@ -66,12 +68,12 @@ class RecordedResult:
         return tuple(results)
 
 
-def in_doubt(problem: str) -> RecordedResult:
+def in_doubt(problem: str, cause: Cause | None = None) -> RecordedResult:
     """Return a result without a mark, for a reason that concerns only the teacher."""
-    return RecordedResult(problem=problem, advice=(problem,))
+    return RecordedResult(problem=problem, advice=(problem,), cause=cause)
 
 
-UNFINISHED = in_doubt("the run was stopped before it was graded")
+_UNFINISHED = in_doubt("the run was stopped before it was graded", Cause.UNFINISHED)
 
 
 def result_to_record(submission: Submission, graded: SubmissionResult) -> RecordedResult:
@@ -83,17 +85,18 @@ def result_to_record(submission: Submission, graded: SubmissionResult) -> Record
         advice=graded.advice,
         built=graded.built,
         concerns=tuple(concerns(submission, graded.cases)),
+        cause=graded.cause,
     )
     if graded.problem:
-        arose_while_grading = graded.problem != submission.problem
+        arose_while_grading = not submission.problem
         return replace(result, fault=Fault.SETUP) if arose_while_grading else result
     if reason := doubt(submission, graded.cases):
-        is_for_teacher_only = not reason.startswith(NO_ANSWER)
+        is_for_teacher_only = reason.cause is not Cause.NO_ANSWER
         if is_for_teacher_only:
-            result = replace(result, advice=(*result.advice, reason))
+            result = replace(result, advice=(*result.advice, reason.text))
         if graded.score:
             result = replace(result, concerns=(*result.concerns, f"the tests alone would give {graded.score:g} points"))
-        return replace(result, problem=reason, fault=Fault.REVIEW)
+        return replace(result, problem=reason.text, fault=Fault.REVIEW, cause=reason.cause)
     tests = (RecordedRuns(one.marks, one.seconds, _skipped_lines(one.case)) for one in graded.cases)
     return replace(result, tests=tuple(tests))
 
@@ -130,7 +133,7 @@ class RecordedSubmission:
     """When it was first given."""
     changed: int = 0
     """When it was last given with other files than before."""
-    result: RecordedResult = UNFINISHED
+    result: RecordedResult = _UNFINISHED
     kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
     is_withdrawn: bool = False
@@ -179,7 +182,7 @@ class RecordedSubmission:
         since = self.since if is_new_arrival else earlier.since
         changed = earlier.changed if is_unchanged else self.time
         work = replace(self, source=source, id=earlier.id, since=since, changed=changed)
-        if is_unchanged and self.result == UNFINISHED:
+        if is_unchanged and self.result.cause is Cause.UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
         return work.keeping(earlier)
 

@@ -1,29 +1,37 @@
 """Finds the signs that a submission's points may not reflect its work, and decides which of them withhold the mark."""
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from base.system.display import listed
-from tools.grading.intake.submissions import Submission
+from tools.grading.intake.submissions import Cause, Submission
 from tools.grading.judging.marking import Mark
 from tools.grading.judging.patterns import as_setting
 from tools.grading.results.scoring import CaseResult
 
 _MAX_NAMES = 3
 
-NO_ANSWER = "it answered no get"
+_NO_ANSWER = "it answered no get"
 
 
-def doubt(submission: Submission, tests: Sequence[CaseResult]) -> str:
-    """Say why the lost points may not be the author's fault, so that there is no mark, or return ""."""
+class Doubt(NamedTuple):
+    """Why lost points may not be the author's fault, so that there is no mark."""
+
+    text: str
+    cause: Cause | None = None
+
+
+def doubt(submission: Submission, tests: Sequence[CaseResult]) -> Doubt | None:
+    """Find the reason to withhold the mark, if there is one."""
     failed = [test for test in tests if test.share < 1]
     if silent := _tests_without_answers(tests):
         visible = [test for test in silent if test.case.settings.visibility == "visible"]  # Students read this too.
-        return _with_error(NO_ANSWER, visible)
+        return Doubt(_with_error(_NO_ANSWER, visible), Cause.NO_ANSWER)
     if failed and submission.doubts:
-        return "; ".join(submission.doubts)
+        return Doubt("; ".join(submission.doubts))
     if failed and submission.guess and not any(map(_has_right_answer, tests)):
-        return _check_guess(submission)
-    return ""
+        return Doubt(_check_guess(submission))
+    return None
 
 
 def _tests_without_answers(tests: Sequence[CaseResult]) -> list[CaseResult]:
@@ -57,7 +65,7 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
     if submission.rules.separate_processes and has_points and not has_forked:
         yield "it never started another process, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
-        yield f"it failed {_names(starved)} while the machine was busy, so grade it again"
+        yield f"it failed {_names(starved)} while the machine was busy"
     if misprinted := [test for test in tests if test.share < 1 and any(map(_has_only_wrong_format, test.marks))]:
         pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
         yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"
@@ -68,17 +76,18 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
 
 def _doubts_about_the_program(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield the signs that the wrong program ran, or that the machine kept it from working. None is repeated."""
-    silent = _tests_without_answers(tests)
-    reason = doubt(submission, tests)
-    if silent:  # The teacher may see the errors of hidden tests too.
-        reason = _with_error(NO_ANSWER, silent)
-    if reason:
-        yield reason
-    if silent and submission.guess:
-        yield _check_guess(submission)
-    yield from (other for other in submission.doubts if other not in reason)
+    reason, shown = doubt(submission, tests), ""
+    if silent := _tests_without_answers(tests):  # The teacher may see the errors of hidden tests too.
+        shown = _with_error(_NO_ANSWER, silent)
+        yield shown
+        if submission.guess:
+            yield _check_guess(submission)
+    if reason and not silent:
+        yield reason.text  # It has all of the submission's doubts.
+    else:
+        yield from submission.doubts
     causes = [mark.environment_cause for test in tests for mark in test.marks if mark.environment_cause]
-    if causes and causes[0] not in reason:
+    if causes and causes[0] not in shown:
         yield f"the setup may be at fault. {causes[0]}"
 
 

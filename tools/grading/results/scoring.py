@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
 from tools.grading.running.program import RunResult
@@ -107,6 +107,8 @@ class SubmissionResult:
     """The teacher's score, which takes the place of the tests'."""
     is_kept: bool = False
     """Whether the mark is an earlier one, because the latest work couldn't be judged."""
+    cause: Cause | None = None
+    """The cause of the `problem`."""
 
     @property
     def has_mark(self) -> bool:
@@ -177,6 +179,7 @@ def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequen
         possible=total_points(cases),
         is_empty=bool(submission.problem) and submission.fault is Fault.EMPTY,
         advice=_advice_of(submission),
+        cause=submission.cause,
     )
 
 

@@ -22,13 +22,16 @@ _SHORTAGES = {
     errno.ENOMEM: "the machine is out of memory; stop other programs",
 }
 
-BUG = "a bug in Daadkvs stopped the grading; please report it with its traceback"
-
-_NOTE = "while grading "
-
 
 class GraderError(Exception):
     """The grader can't do its work. The message names the cause and the remedy."""
+
+
+class BugError(GraderError):
+    """Daadkvs itself has failed, and a traceback has been printed."""
+
+    def __init__(self) -> None:
+        super().__init__("a bug in Daadkvs stopped the grading; please report it with its traceback")
 
 
 def shortage(number: int | None) -> str:
@@ -37,30 +40,31 @@ def shortage(number: int | None) -> str:
     return message and message.format(tempfile.gettempdir())
 
 
-def failure_of_run(result: RunResult) -> str:
-    """Explain why a run says nothing about its program, or return "" if it does."""
+def failure_of_run(result: RunResult) -> GraderError | None:
+    """Explain why a run says nothing about its program, or return None if it does."""
     if result.ending == "lost" and result.status > 0:  # The worker has printed a traceback.
-        return BUG
-    return shortage(result.status) if result.ending == "failed" else ""
+        return BugError()
+    if result.ending == "failed" and (problem := shortage(result.status)):
+        return GraderError(problem)
+    return None
 
 
-def diagnose(error: Exception) -> str:
+def diagnose(error: Exception) -> GraderError:
     """Describe an exception in one line. If it is a bug, also print its traceback."""
     if isinstance(error, GraderError):
-        return str(error)
+        return error
     if isinstance(error, OSError) and (problem := shortage(error.errno)):
-        return problem
+        return GraderError(problem)
     traceback.print_exception(error)
-    return BUG
+    return BugError()
 
 
 def exit_message(error: Exception) -> str:
     """Like `diagnose`, for an exception that ends a command. Raises OSError if stdout is the cause."""
     if isinstance(error, OSError) and not error.filename:
         print(flush=True)  # A flush alone may have nothing left to write.
-    message = diagnose(error)
-    names = [note.removeprefix(_NOTE) for note in getattr(error, "__notes__", ()) if note.startswith(_NOTE)]
-    return f"{names[0]}: {message}" if names and message == BUG else message
+    failure, submission = diagnose(error), vars(error).get("submission")
+    return f"{submission}: {failure}" if submission and isinstance(failure, BugError) else str(failure)
 
 
 @contextmanager
@@ -69,5 +73,6 @@ def concerning(submission: str) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        error.add_note(_NOTE + submission)
+        error.add_note(f"while grading {submission}")
+        vars(error).setdefault("submission", submission)
         raise

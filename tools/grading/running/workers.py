@@ -147,7 +147,7 @@ class Workers:
         waiting, postponed = iter(jobs), list[Job]()
         for job, result in self._run(iter(lambda: None if postponed else next(waiting, None), None)):
             if self._number > 1 and not job.builds and result.ending == "failed" and shortage(result.status):
-                self._shortage = failure_of_run(result)
+                self._shortage = shortage(result.status)
                 postponed.append(job)
             else:
                 yield job, result
@@ -223,7 +223,7 @@ class Workers:
         """Whether runs are isolated, which an empty program finds out. Raises GraderError."""
         ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
         if failure := failure_of_run(result):
-            raise GraderError(failure)
+            raise failure
         self._shared.clear()
         self._config = self._config._replace(insists=NETWORK not in result.shared)
         return NETWORK not in result.shared

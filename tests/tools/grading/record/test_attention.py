@@ -22,9 +22,9 @@ from support.course import (
 from support.grades import hand_in
 from support.record_runs import SCRIPT, by_title
 
-from tools.grading.intake.submissions import Fault
+from tools.grading.intake.submissions import Submission
 from tools.grading.record.marksheet import errors_of
-from tools.grading.running.grader_failures import BUG
+from tools.grading.running.grader_failures import BugError
 
 
 def test_students_without_a_mark_come_first_and_many_share_an_entry() -> None:
@@ -144,8 +144,9 @@ def test_reported_error_that_leaves_a_cell_empty_has_a_remedy() -> None:
 
 
 def test_failure_of_the_machine_is_reported_once() -> None:
-    problems = [(name, problem, Fault.SETUP) for problem in ("no space", BUG, "") for name in "ab"]
-    assert errors_of(problems) == ["no space", f"a: {BUG}", f"b: {BUG}"]
+    bug = BugError()
+    findings = [(name, Submission(name).ungraded(problem)) for problem in ("no space", bug, "") for name in "ab"]
+    assert errors_of(findings) == ["no space", f"a: {bug}", f"b: {bug}"]
 
 
 def test_missing_answer_is_explained_once() -> None:

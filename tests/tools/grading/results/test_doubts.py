@@ -11,7 +11,7 @@ from tools.grading.execution.grader import _mark_run
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.suite import read_suite
-from tools.grading.results.doubts import concerns, doubt
+from tools.grading.results.doubts import Doubt, concerns, doubt
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.program import RunResult
 
@@ -95,7 +95,7 @@ def test_no_answer_is_no_mark(run: RunResult, is_doubtful: bool, settings: dict[
 
 def test_only_the_teacher_reads_the_error_of_a_hidden_test() -> None:
     result, (concern,) = assess(RunResult(b"", MISSING, "ended", 1), visibility="hidden")
-    assert "No module" in concern and "No module" not in doubt(Submission("ann"), [result])
+    assert "No module" in concern and "No module" not in doubt(Submission("ann"), [result]).text
 
 
 def test_suite_without_a_get_gives_a_mark() -> None:
@@ -113,7 +113,7 @@ def test_empty_store_does_not_confirm_a_guess() -> None:
 def test_failure_on_a_busy_machine(starved: bool) -> None:
     for ending in ("time", "ended"):
         _, found = assess(RunResult(b"a:red\n", b"", ending, starved=starved))
-        assert found == ["it failed case while the machine was busy, so grade it again"] * starved
+        assert found == ["it failed case while the machine was busy"] * starved
     assert assess(RunResult(cases.CORRECT, b"", "ended", starved=starved))[1] == []
 
 
@@ -171,7 +171,7 @@ def test_doubt_about_the_program_withholds_only_a_partial_mark() -> None:
     submission = Submission("ann", doubts=("a/master.py was used, but it also has b/c/master.py",))
     right, _ = assess(RunResult(cases.CORRECT, b"", "ended"))
     wrong, _ = assess(RunResult(cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1), b"", "ended"))
-    assert (doubt(submission, [right]), doubt(submission, [wrong])) == ("", submission.doubts[0])
+    assert (doubt(submission, [right]), doubt(submission, [wrong])) == (None, Doubt(submission.doubts[0]))
     assert [*concerns(submission, [right])] == [*concerns(submission, [wrong])] == [*submission.doubts]
 
 
@@ -215,7 +215,7 @@ def test_mark_of_a_guessed_program_does_not_depend_on_the_number_of_wrong_answer
 def test_reason_for_no_mark_cites_no_line_of_the_script(stderr: bytes, status: int, reason: str) -> None:
     result, _ = assess(RunResult(b"", stderr, "ended", status), check="guarantees")
     assert "(get 5 " in str(result.shown.notes)
-    found = doubt(Submission("ann"), [result])
+    found = doubt(Submission("ann"), [result]).text
     assert found.endswith(reason) and "(get 5 " not in found
 
 
@@ -228,7 +228,9 @@ def test_silent_program_is_listed_with_its_first_error_and_the_guess() -> None:
     tests = [replace(with_marks(NONE, has_answers=False), symptoms=notes) for notes in ((), ("It crashed.",))]
     submission = Submission("ann", guess="a.py was used.")
     reason, guess = concerns(submission, tests)
-    assert reason == doubt(submission, tests) == "it answered no get. It crashed." and guess.endswith("a.py was used.")
+    assert reason == doubt(submission, tests).text == "it answered no get. It crashed." and guess.endswith(
+        "a.py was used."
+    )
 
 
 def test_concern_of_any_run_is_listed() -> None:
