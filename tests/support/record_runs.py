@@ -20,6 +20,7 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
+from tools.grading.judging.verdict import describe_symptoms
 from tools.grading.record.attention import AttentionList
 from tools.grading.record.grading_run import GradingRun
 from tools.grading.record.marksheet import Marksheet
@@ -46,6 +47,7 @@ class Outcome(NamedTuple):
     printed: list[SubmissionResult]
     """The rows as they complete, if the results arrive in reverse."""
     sheet: Marksheet
+    warnings: list[str]
 
 
 def judge(submission: Submission, test: Case) -> RecordedResult:
@@ -57,7 +59,8 @@ def judge(submission: Submission, test: Case) -> RecordedResult:
         submission = replace(submission, problem=quality, fault=_FAULTS[quality])
     elif quality == "silent":
         error = f'Traceback (most recent call last):\n  File "{owner}.py", line 1, in <module>\nImportError: grpc\n'
-        tests = [CaseResult(test, 1, (mark(test, RunResult(b"", error.encode(), "ended", 1)),), 0, has_answers=False)]
+        run = RunResult(b"", error.encode(), "ended", 1)
+        tests = [CaseResult(test, 1, (mark(test, run),), 0, False, symptoms=tuple(describe_symptoms(test, run)))]
     else:
         run = RunResult(b"a:b\n" * int(8 - 4 * SCORES[quality]), b"", "ended")
         tests = [CaseResult(test, 1, (mark(test, run),), 0)]
@@ -77,6 +80,7 @@ def run(
     without_errors: bool = False,
     is_class: bool = True,
     column: str | None = None,
+    judge: Callable[[Submission, Case], RecordedResult] = judge,
 ) -> Outcome:
     """Grade up to *finished* submissions, and call *meanwhile* before the *named* outputs are written."""
     top = Path(os.path.relpath(top))
@@ -89,7 +93,7 @@ def run(
     outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), is_class, [])
     with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
         grading = GradingRun(outputs, [test], students, paths, forget)
-        sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources()))
+        sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources(), students))
         grading.check(sheet)
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
         printed = [*sheet.fill(reversed(results.items()))]
@@ -98,7 +102,7 @@ def run(
         sheet, errors = grading.finish(results, gradebook, lambda _: None)
     errors += outputs.write_streams(sheet)
     attention = [*AttentionList(sheet, grading.current_digest, without_errors).entries()]
-    return Outcome(attention, errors, {result.built for result in results.values()}, printed, sheet)
+    return Outcome(attention, errors, {result.built for result in results.values()}, printed, sheet, grading.warnings)
 
 
 def contents(top: Path) -> dict[str, bytes]:

@@ -116,7 +116,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
         if options.submissions and options.isolate:
             workers.require_namespaces()
         if options.is_class:
-            found = find_sources(options.submissions, workers.folder, run.sources())
+            found = find_sources(options.submissions, workers.folder, run.sources(), roster)
         else:
             found = [(SubmissionSource(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
         sheet, due = run.plan(found)
@@ -146,6 +146,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
     signals.install(signals.stop)
     write_errors += outputs.write_streams(sheet)
     display.messages("error", write_errors)
+    display.messages("warning", run.warnings)
     if not isinstance(stopped, Exception):
         repeats_errors = display.shows_results and options.is_class  # The results have scrolled them away.
         attention = AttentionList(sheet, run.current_digest, without_errors=not repeats_errors).entries()

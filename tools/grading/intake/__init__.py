@@ -1,6 +1,7 @@
 """From the teacher's files to a command.
 
 downloads, platforms             split Canvas and Moodle downloads into submissions
+joining                          decides whether entries with similar names are one student's
 roster, owners                   read a class list, and decide whose each submission is
 submissions                      copies and builds a submission
 archives, locator                unpack it and find its program

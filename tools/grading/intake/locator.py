@@ -237,5 +237,9 @@ def _programs(folder: Path) -> list[Path]:
     """List the files in a folder that look like programs."""
     entries = student_entries(folder)
     second_names = {folder / path.readlink() for path in entries if path.is_symlink()}
-    files = [path for path in entries if path.is_file() and path not in second_names]
-    return [path for path in files if path.suffix == ".py" or shebang(path) is not None or head(path, 4) == _ELF]
+    return [path for path in entries if path not in second_names and is_program(path)]
+
+
+def is_program(path: Path) -> bool:
+    """Check for a file that can be run without a setting. Raises OSError."""
+    return path.is_file() and (path.suffix == ".py" or shebang(path) is not None or head(path, 4) == _ELF)

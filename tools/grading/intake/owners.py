@@ -5,7 +5,7 @@ Each submission is looked up in the class list, and the first rule that finds an
 | class list | submission | rules |
 |---|---|---|
 | plain | any | the column submission: exactly, and then without letter case and archive suffix |
-| Canvas | from a Canvas download | the user id |
+| Canvas | from a Canvas download, or a folder that is named after its entry | the user id |
 | Moodle | from a Moodle download | the group's name as Moodle writes it; the participant number with the name |
 | Canvas, Moodle | from elsewhere | the group's name, a login, an email address or a name |
 | Canvas, Moodle | any | loosely: the letters and digits of a group's name |
@@ -19,11 +19,21 @@ import re
 import unicodedata
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
 from base.system.display import listed
 from tools.grading.intake.archives import SUFFIXES, stem
-from tools.grading.intake.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_names
+from tools.grading.intake.locator import abbreviate
+from tools.grading.intake.platforms import (
+    Account,
+    Evidence,
+    Platform,
+    canvas_name,
+    moodle_name,
+    moodle_team_names,
+    parse_upload,
+)
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
 from tools.grading.intake.submissions import Submission
 
@@ -75,6 +85,12 @@ def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[St
     return {student: _decide(doubts, submissions) for student, doubts in candidates.items()}
 
 
+def listed_accounts(roster: Roster, accounts: Iterable[Account]) -> set[Account]:
+    """Select the accounts that a platform's export has, with their names."""
+    directory = _Directory(roster.kind, [*roster.students()])
+    return set(filter(directory.confirming, accounts))
+
+
 def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
     """Match one student. *doubts* has an entry, which may be empty, for each submission that the student claims."""
     if not doubts:
@@ -98,7 +114,18 @@ def _claims_by_cell(students: Sequence[Student], submissions: Sequence[Submissio
         bare = stem(key) if key.endswith(_SUFFIXES) else key
         for index in by_name[cell] or by_alias[cell] or loosely[key] or loosely[bare]:
             claims[index].append(_Claim(student, submissions[index].name))
-    return claims
+    return [*map(_doubt_several_parts, claims, submissions)]
+
+
+def _doubt_several_parts(claims: list[_Claim], submission: Submission) -> list[_Claim]:
+    """Doubt the claims to a submission if they name different entries of it, which may be different students' work."""
+    cells = {normalise(Path(claim.student.submission).name) for claim in claims}
+    named = [part for part in submission.parts if not cells.isdisjoint(map(normalise, (part, stem(part))))]
+    if len(named) <= 1:
+        return claims
+    cause = f"{abbreviate(named)} were graded as one submission, but the class list has them in different rows"
+    remedy = "put each student's or team's files into a folder of their own, and give those folders"
+    return [claim._replace(doubt=f"{cause}; {remedy}") for claim in claims]
 
 
 class _Directory:
@@ -120,9 +147,17 @@ class _Directory:
         return self._exactly(submission) or [claim._replace(is_loose=True) for claim in self._loosely(submission)]
 
     def _exactly(self, submission: Submission) -> list[_Claim]:
-        account = submission.account
-        if account is None:
-            return self._named(normalise(submission.name))
+        if submission.account:
+            return self._on_platform(submission.account)
+        unpacked = parse_upload(submission.name)  # The teacher may have unpacked each upload into a folder.
+        return self._named(normalise(submission.name)) or (self.confirming(unpacked.account) if unpacked else [])
+
+    def confirming(self, account: Account) -> list[_Claim]:
+        """List the students whose account this certainly is."""
+        return [claim for claim in self._on_platform(account) if not claim.doubt]
+
+    def _on_platform(self, account: Account) -> list[_Claim]:
+        """List the students whose account this may be, if the class list comes from its platform."""
         if (self._kind, account.platform) == (RosterKind.CANVAS, Platform.CANVAS):
             return self._on_canvas(account)
         if (self._kind, account.platform) == (RosterKind.MOODLE, Platform.MOODLE):
@@ -149,7 +184,8 @@ class _Directory:
     def _on_canvas(self, account: Account) -> list[_Claim]:
         """Match by id. The name may be a group's, so it can only confirm or contradict the id."""
         students, named = self._by_id[account.id], self._by_canvas_name[_composed(account.name)]
-        if any(student in named for student in students) or (account.id_is_certain and not named):
+        id_suffices = account.id_is_certain and account.evidence > Evidence.NAME and not named
+        if id_suffices or any(student in named for student in students):
             return [_Claim(student, student.row) for student in students]
         doubt = f"the upload {account.name}_{account.id} has this student's id, but another name"
         return [_Claim(student, student.row, doubt) for student in students]

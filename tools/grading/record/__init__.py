@@ -3,6 +3,7 @@
 Every output is made from the record. Start reading at grading_run, which takes one run through the other modules.
 
 record, recorded_submission  what is recorded about a class, and about one submission
+succession                   which earlier submission a new one replaces
 record_file, typed_json      store that beside the CSV file
 record_version_1             migrates the records of release 0.9.0, before a run loads its record
 record_version_3             converts those of release 0.12.0 and earlier, with marks_version_3, as they are read

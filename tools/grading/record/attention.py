@@ -92,7 +92,8 @@ class AttentionList:
         distinct = dict.fromkeys(reason for reason in reasons if reason)
         if not distinct:
             return ""
-        text = printable("; ".join(distinct), _MAX_ENTRY_LENGTH)
+        *others, last = distinct
+        text = printable("; ".join([*(reason.removesuffix(".") for reason in others), last]), _MAX_ENTRY_LENGTH)
 
         has_record = bool(self._sheet.record.id)
         may_need_other_mark = bool(doubts) or not result.has_mark
@@ -140,7 +141,7 @@ class AttentionList:
         found = self._sheet.finding_of(row)
         is_new_error = found.fault is not Fault.REVIEW and self._sheet.is_due(row) and not result.is_kept
         is_reported = self._without_errors and is_new_error
-        is_hidden_by_canvas = self._sheet.is_anonymous and row.student is not None
+        is_hidden_by_canvas = self._sheet.is_anonymous and row.work_index is None
         return is_reported or is_hidden_by_canvas or found.cause is Cause.NO_ANSWER
 
     def _about_hand_mark(self, row: Row, result: SubmissionResult) -> Iterator[str]:

@@ -2,7 +2,7 @@
 
 import os
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -20,6 +20,7 @@ from tools.grading.record.record import ClassRecord, new_record_id
 from tools.grading.record.record_file import check_csv_place, check_suite, has_content, read_record, record_path
 from tools.grading.record.record_version_1 import copies_of, migrate
 from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
+from tools.grading.record.succession import is_guessed_successor
 from tools.grading.results.gradebook import Gradebook
 
 
@@ -50,6 +51,8 @@ class GradingRun:
         # Old copies outlast the migration if there is no --csv, or they are another record's. They must stay hidden,
         # and they show that their outputs were made from a record.
         self._record_copies = {path: copies for path in self._result_paths if (copies := copies_of([path]))}
+        self.warnings: list[str] = []
+        """What `finish` has removed or set aside without being asked to."""
         self._works: list[RecordedSubmission] = []  # what this run was given
         self._due: list[int] = []  # their indexes, in the order in which they are graded
 
@@ -141,8 +144,19 @@ class GradingRun:
             sheet.fill_in(gradebook)
         errors = attempt(self._remove_abandoned_record)
         errors += self._outputs.write_files(sheet, refusals, progress)
+        self.warnings += self._describe_lost_rows(sheet.record)
         refused = [line for lines in refusals.values() for line in lines]
         return sheet, self._migration_errors + refused + errors
+
+    def _describe_lost_rows(self, record: ClassRecord) -> Iterator[str]:
+        """Name the earlier submissions that a *record* no longer has, or has replaced on weak evidence."""
+        works, old_names, names = {work.id: work for work in record.works}, self._stored.names(), record.names()
+        for old in self._stored.works:
+            name, new = old_names[old.id], works.get(old.id)
+            if not new and old not in self._forgotten:
+                yield f"the row {name} was removed, because it was not one submission; grade any work that it had too"
+            elif new and is_guessed_successor(old, new):
+                yield f"{names[new.id]} has replaced {name}, because their names show the same account"
 
     def _remove_abandoned_record(self) -> None:
         """Before one program's CSV file is written, delete a class's record there if all its outputs are gone.

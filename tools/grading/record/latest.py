@@ -12,11 +12,13 @@ from tools.grading.record.recorded_submission import RecordedSubmission
 
 def named(works: Sequence[RecordedSubmission]) -> list[Submission]:
     """Return what is needed to match each work: the names that it would have if all were graded in one run."""
-    names = names_of([work.source for work in works])
-    return [
-        Submission(name, aliases=(name, *work.source.aliases), account=work.source.account)
-        for name, work in zip(names, works, strict=True)
-    ]
+    sources = [work.source for work in works]
+    names = names_of(sources)
+    submissions = []
+    for name, source in zip(names, sources, strict=True):
+        parts = tuple(part.name for part in source.parts)
+        submissions.append(Submission(name, aliases=(name, *source.aliases), account=source.account, parts=parts))
+    return submissions
 
 
 def latest_works(

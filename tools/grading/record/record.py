@@ -3,9 +3,8 @@
 Theory of operation
 -------------------
 The record has one entry per submission, and no names: marksheet.py names and matches all of them in each run, as a
-first run would. A submission is the same as an earlier one if it has the same path or, in a download, the same account.
-Failing that, it succeeds one whose files are gone and have evidently been moved or replaced. Only `--forget` removes
-a submission that has a mark.
+first run would. succession.py decides which earlier submission a new one replaces. Only `--forget` removes a
+submission that has a mark, unless it turns out to be the work of several students.
 
 The record also remembers what was written, to tell the teacher's changes from its own: the rows of the CSV file
 (csv_edits.py), and the grades that were put into the upload (gradebook.py).
@@ -16,21 +15,19 @@ Nothing here changes a file. The fields of these classes are stored data (record
 import hashlib
 import json
 import os
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
 from base.system.text import to_text
-from tools.grading.intake.archives import stem
 from tools.grading.intake.downloads import names_of
-from tools.grading.intake.platforms import Platform
 from tools.grading.intake.submissions import Cause
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.record.recorded_submission import RecordedSubmission, in_doubt
 from tools.grading.record.student_keys import StudentKey
+from tools.grading.record.succession import after_splitting, predecessors
 from tools.grading.results.gradebook import EnteredGrade
 
 _OUTDATED = in_doubt("the tests have changed since it was graded", Cause.OUTDATED)
@@ -136,7 +133,8 @@ class ClassRecord:
 
     def names(self) -> dict[str, str]:
         """Return the name of each submission, by its id."""
-        return _names(self.works)
+        names = names_of([work.source for work in self.works])
+        return {work.id: name for work, name in zip(self.works, names, strict=True)}
 
     def work_named(self, name: str) -> RecordedSubmission | None:
         """Find the submission that `--forget` means by a name or a path."""
@@ -166,15 +164,22 @@ class ClassRecord:
         for at, work in enumerate(known):
             if work.lies_in(given):  # If the run has found it there, its successor replaces it.
                 known[at] = replace(work, is_withdrawn=True)
+        known = [after_splitting(work, works) for work in known]
         found = []
-        for work, predecessor in zip(works, _predecessors(known, works), strict=True):
+        for work, predecessor in zip(works, predecessors(known, works, self.names()), strict=True):
             if predecessor:
                 found.append(work.succeeding(predecessor))
             else:
                 found.append(replace(work, id=os.urandom(8).hex()))
         needed = {work.id for work in found} | {mark.subject.work for mark in self.hand_marks}
         earlier = [work for work in known if work.id in needed or not _was_misread(work, given)]
+        unowned = {mark.subject.work for mark in self.hand_marks if not mark.subject.student}
+        earlier = [work for work in earlier if work.id in unowned or not _is_split_completely(work)]
         return replace(self, works=tuple(_merged(earlier, found)))
+
+
+def _is_split_completely(work: RecordedSubmission) -> bool:
+    return work.result.cause is Cause.SPLIT and not work.source.parts
 
 
 def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
@@ -201,70 +206,3 @@ def _position(work: RecordedSubmission) -> str:
     if account:
         return f"{path}/{account.name}_{account.id}"
     return str(path)
-
-
-def _predecessors(
-    earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission]
-) -> Iterator[RecordedSubmission | None]:
-    """Yield the earlier version of each work: the one at its address, or else one whose address has changed."""
-    unused = {work.address: work for work in earlier}
-    same_address = [unused.pop(work.address, None) for work in works]
-    lost = [work for work in unused.values() if work.source.account or work.is_gone]
-    names = _names(earlier)
-    for new, predecessor in zip(works, same_address, strict=True):
-        if predecessor:
-            yield predecessor
-            continue
-        best_first = chain(
-            (old for old in lost if _has_same_account(old, new)),
-            (old for old in lost if _was_renamed(old, new)),
-            (old for old in lost if _was_moved(old, new, names[old.id])),
-            (old for old in lost if _was_replaced(old, new)),
-        )
-        match = next(best_first, None)
-        if match:
-            lost.remove(match)
-        yield match
-
-
-def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise a student whose name was corrected. On Moodle, a group may have a participant's number."""
-    one, other = old.source.account, new.source.account
-    if not one or not other:
-        return False
-    if not one.id or (one.platform, one.id) != (other.platform, other.id):
-        return False
-    id_suffices = one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
-    return id_suffices or old.digest == new.digest
-
-
-def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise the same file or folder under another name."""
-    return (old.digest, old.inode) == (new.digest, new.inode)
-
-
-def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> bool:
-    """Recognise a copy in another place, whose path still has the *name* of the old work."""
-    path = new.source.path
-    is_copy = old.digest == new.digest and _are_plain(old, new)
-    return is_copy and name in (stem(path.name), path.name, path.parent.name, "/".join(path.parts[-2:]))
-
-
-def _was_replaced(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise new work in the same place and in another form, such as `ann.zip` for the folder `ann`."""
-    is_in_same_folder = old.source.path.parent == new.source.path.parent
-    return is_in_same_folder and _bare_name(old) == _bare_name(new) and _are_plain(old, new)
-
-
-def _bare_name(work: RecordedSubmission) -> str:
-    name = work.source.path.name
-    return stem(name) if work.source.is_file else name
-
-
-def _are_plain(*works: RecordedSubmission) -> bool:
-    """Check that no work has an account, which would say whose it is."""
-    return not any(work.source.account for work in works)
-
-
-def _names(works: Sequence[RecordedSubmission]) -> dict[str, str]:
-    return {work.id: name for work, name in zip(works, names_of([work.source for work in works]), strict=True)}

@@ -2,12 +2,21 @@
 
 Those versions stored English sentences where version 4 has fields. The sentences here are therefore stored data, and
 stay as they are when a message is reworded. marks_version_3.py converts the marks of the tests.
+
+Those releases also took all entries whose names began alike for one student's uploads. Such a submission keeps its
+mark here, and gets its `parts`, so that a run which finds them to be separate work can correct it (succession.py).
 """
 
+import os
 import re
+from collections import defaultdict
+from pathlib import Path
 from typing import Any
 
+from tools.grading.intake.archives import stem
+from tools.grading.intake.platforms import Account, Upload, accounts_of_a_class, parse_upload
 from tools.grading.record.marks_version_3 import convert_marks
+from tools.grading.record.typed_json import from_json
 
 type _Json = dict[str, Any]
 
@@ -32,6 +41,7 @@ def convert_record(record: _Json) -> None:
     convert_marks(record)
     for work in record["works"]:
         _convert_result(work["result"])
+    _convert_sources([work["source"] for work in record["works"]])
     rows = [row for table in record["tables"] for row in table]
     keys = [owner.get("subject") for owner in (*rows, *record["hand_marks"])]
     keys += [output.get("row") for output in record.get("outputs", ())]
@@ -45,6 +55,39 @@ def _convert_result(result: _Json) -> None:
     result["problem"] = problem.removesuffix(_REMEDY)
     for field in ("advice", "concerns"):
         result[field] = [text.removesuffix(_REMEDY) for text in result.get(field, ())]
+
+
+def _convert_sources(sources: list[_Json]) -> None:
+    """Add the evidence for each account, and the paths that a submission may have been made of."""
+    by_holder = defaultdict(list)
+    for source in sources:
+        if source.get("account"):
+            by_holder[None if _was_given_one_by_one(source) else source["path"]].append(source)
+    for holder, neighbours in by_holder.items():
+        accounts = [from_json(Account, source["account"], Path()).key for source in neighbours]
+        credible = accounts_of_a_class([Upload(account, None) for account in accounts])
+        for source, account in zip(neighbours, accounts, strict=True):
+            if account in credible:
+                source["account"]["evidence"] = "DOWNLOAD" if holder else "NEIGHBOURS"
+            if source["is_whole"]:
+                continue
+            if not holder:
+                source["parts"] = _entries(source)
+            elif account not in credible:  # The other folders and archives that it was made of weren't stored.
+                source["parts"] = [holder]
+
+
+def _was_given_one_by_one(source: _Json) -> bool:
+    return os.path.basename(source["path"]) in source.get("aliases", ())
+
+
+def _entries(source: _Json) -> list[str]:
+    """Recover the paths of a submission's entries. Its aliases have their names, with and without a suffix."""
+    start = source["account"]["name"] + "_"
+    names = [alias for alias in source["aliases"] if alias.removeprefix("LATE_").startswith(start) and "/" not in alias]
+    online_texts = [name for name in names if (upload := parse_upload(name)) and upload.file is None]
+    others = {start + source["account"]["id"], *online_texts, *(stem(name) for name in names if stem(name) != name)}
+    return [os.path.join(os.path.dirname(source["path"]), name) for name in names if name not in others]
 
 
 def _student_key(phrase: str) -> _Json | None:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from control.own_outputs import users_files
 from tools.grading.intake.downloads import SubmissionSource
+from tools.grading.intake.platforms import Evidence
 from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
@@ -141,10 +142,11 @@ class RecordedSubmission:
 
     @property
     def address(self) -> Hashable:
-        """What stays the same when a student hands in again: the account in a download, or else the path."""
-        if account := self.source.account:
-            return account.platform, account.id, account.name
-        return os.path.realpath(self.source.path.parent), self.source.path.name
+        """What stays the same when a student hands in again: the account in a download, or else the path too."""
+        account = self.source.account
+        if account and account.evidence is Evidence.DOWNLOAD:
+            return account.key
+        return os.path.realpath(self.source.path.parent), self.source.path.name, account and account.key
 
     @property
     def is_gone(self) -> bool:
@@ -178,7 +180,8 @@ class RecordedSubmission:
         if old.path == source.path:  # The class list may still refer to it as it did before.
             aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
             source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
-        is_new_arrival = not is_unchanged and self.address != earlier.address
+        has_same_account = old.account and source.account and old.account.key == source.account.key
+        is_new_arrival = not is_unchanged and self.address != earlier.address and not has_same_account
         since = self.since if is_new_arrival else earlier.since
         changed = earlier.changed if is_unchanged else self.time
         work = replace(self, source=source, id=earlier.id, since=since, changed=changed)

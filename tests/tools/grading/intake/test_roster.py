@@ -64,7 +64,7 @@ def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> l
 def owners(tmp_path: Path, content: str, *files: str) -> list[int | str | None]:
     """Match files by their names, as `matches` does, and leave out the students' names."""
     folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
-    submissions = find_submissions([folder / file for file in files], tmp_path)
+    submissions = find_submissions([folder / Path(file).parts[0] for file in files], tmp_path)
     return [owner for _, owner in matches(tmp_path, content, *submissions)]
 
 
@@ -160,7 +160,9 @@ def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> N
     ("file", "expected"),
     [
         ("leeann_102_900_a.py", [None, 0, None]),
-        ("team_one_102_900_a.py", [None, 0, None]),
+        ("cs_102_900_a.py", [None, "?", None]),  # Without other uploads, nothing says that 102 is an id.
+        ("leeann_102_900_kvs/master.py", [None, 0, None]),
+        ("cs_102_900_kvs/master.py", [None, None, None]),
         ("leeann_102_900_2025_a.py", [None, 0, None]),
         ("शर्माराम_103_900_a.py", [None, None, 0]),
         ("JD.py", [None, None, 0]),
@@ -178,6 +180,17 @@ def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> N
 def test_canvas_owner(tmp_path: Path, file: str, expected: list[int | str | None]) -> None:
     rows = "Lee,Ann,101,102,al1\nLee,Ann,102,,al2\nशर्मा,राम,103,,jd@example.com\nDoe,Jo,10001,,doe\n"
     assert owners(tmp_path, "LastName,FirstName,ID,SIS User ID,SIS Login ID\n" + rows, file) == [*expected, None]
+
+
+def test_team_in_a_canvas_download_is_matched_by_id(tmp_path: Path) -> None:
+    files = ("team_one_102_900_a.py", "team_two_101_901_a.py")
+    assert owners(tmp_path, "Student,ID\nAnn,101\nBob,102\n", *files) == [1, 0]
+
+
+def test_parts_of_one_submission_in_different_rows_give_no_mark(tmp_path: Path) -> None:
+    files = ("hw_1_2601_master.py", "hw_1_2602_bob.py", "cs_451_2603_cy.py")
+    for cell, expected in (("hw_1_2602_bob", ["?", "?"]), (files[0], [0, 0])):
+        assert owners(tmp_path, f"submission,name\n{files[0]},Ann\n{cell},Bob\n", *files) == expected
 
 
 @pytest.mark.parametrize(

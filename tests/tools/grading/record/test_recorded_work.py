@@ -83,8 +83,19 @@ def test_work_at_a_new_path(change: Callable[[], object], given: str, rows: list
 )
 def test_work_in_a_new_download(old: str, new: str, quality: str, is_same: bool) -> None:
     for name, text in ((old, "work right"), (new, f"work {quality}")):
-        grade(hand_in(Path(f"all-{name == new}"), {name: text}).name)
-    assert len(marks()) == 2 - is_same
+        classmate = f"Zoe_199{MOODLE}" if MOODLE in old else "zoe_199_999_master"
+        grade(hand_in(Path(f"all-{name == new}"), {name: text, classmate: "zoe right"}).name)
+    assert len(marks()) == 3 - is_same
+
+
+def test_replacement_without_a_download_is_announced() -> None:
+    """These are two students, but they could be one who has handed in again."""
+    hand_in(Path("all"), {"hw_1_2601_ann_master": "ann right", "cs_451_2603_cy_master": "cy right"})
+    grade("all/*")
+    os.remove("all/hw_1_2601_ann_master")
+    hand_in(Path("all"), {"hw_1_2602_bob_master": "bob fair"})
+    (warning,) = grade("all/*").warnings
+    assert warning.startswith("hw_1_2602_bob_master has replaced hw_1_2601_ann")
 
 
 def test_account_is_not_confused_with_a_path() -> None:
@@ -173,7 +184,8 @@ def test_folder_that_was_taken_for_a_submission(quality: str, after: str, stays:
         score("in", 0.5)
     if after == "edit":
         class_list("ann,Ann")
-    grade("in/ann", test=EDITED_TEST if after == "edit" else TEST)
+    warnings = grade("in/ann", test=EDITED_TEST if after == "edit" else TEST).warnings
+    assert [warning.startswith("the row in was removed") for warning in warnings] == [True] * (not stays)
     assert ("in" in marks(), "late" in marks()) == (stays, True)
 
 
