@@ -15,9 +15,17 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.record.csv_edits import with_edits
 from tools.grading.record.marksheet import Marksheet
-from tools.grading.record.outputs import GradeOutputs, attempt
+from tools.grading.record.outputs import GradeOutputs
 from tools.grading.record.record import ClassRecord, new_record_id
-from tools.grading.record.record_file import check_csv_place, check_suite, has_content, read_record, record_path
+from tools.grading.record.record_file import (
+    check_csv_place,
+    check_suite,
+    has_content,
+    read_record,
+    record_path,
+    records_set_aside,
+    set_aside,
+)
 from tools.grading.record.record_version_1 import copies_of, migrate
 from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
 from tools.grading.record.succession import is_guessed_successor
@@ -42,6 +50,7 @@ class GradingRun:
         self._outputs, self._cases, self._roster = outputs, cases, roster
         self._given = {Path(os.path.abspath(path)) for path in submissions}
         self._migration_errors = migrate(outputs, len(cases), self._given)
+        self._abandoned: ClassRecord | None = None  # the record in the CSV file's place, if it no longer counts
         self._stored = self._load(outputs.csv) if outputs.csv else ClassRecord(outputs.suite)
         self._time = max(time.time_ns(), self._stored.time + 1)
         self._forgotten = [work for name in forget if (work := self._stored.work_named(name))]
@@ -60,15 +69,20 @@ class GradingRun:
         """Read the record of the CSV file, or start a new one.
 
         A record counts while its CSV file or any other output is left, so deleting them all starts afresh.
+        Raises OutputError.
         """
         file, suite, new_id = record_path(csv), self._outputs.suite, new_record_id()
         if has_content(file):
             record = read_record(file, suite.folder, self._given)
             record = replace(record, id=record.id or new_id)
             record = replace(record, outputs=self._outputs.made_from(record))
-            if has_content(csv) or record.outputs:
+            if record.is_set_aside and has_content(csv):
+                cause = f"{file.name} was put back, and this file doesn't come from it"
+                raise OutputError(f"{os.path.relpath(csv)}: {cause}; move it away")
+            if has_content(csv) or record.outputs or record.is_set_aside:
                 check_suite(record, file, suite, len(self._cases))
-                return record
+                return replace(record, is_set_aside=False)
+            self._abandoned = record
         return ClassRecord(suite, id=new_id)
 
     def sources(self) -> list[SubmissionSource]:
@@ -79,7 +93,7 @@ class GradingRun:
         """List what no submission may see: the record, its outputs, and the work of earlier runs."""
         files = {copy for copies in self._record_copies.values() for copy in copies}
         for path in self._result_paths:
-            files.update([path, record_path(path)], path.glob("*.html"))
+            files.update([path, record_path(path)], records_set_aside(path), path.glob("*.html"))
         earlier = {work.source.path for work in self._stored.works}
         return [*filter(os.path.isfile, sorted(files)), *filter(os.path.exists, earlier)]
 
@@ -125,7 +139,7 @@ class GradingRun:
     ) -> tuple[Marksheet, list[str]]:
         """Add the results of the due submissions, and write the files. Return the final sheet and the errors.
 
-        Grading takes long, so the teacher's changes are read again.
+        Grading takes long, so the teacher's changes are read again. Raises OutputError if an old record can't be kept.
         """
         for position, result in results.items():
             at = self._due[position]
@@ -142,8 +156,8 @@ class GradingRun:
         if gradebook and not is_upload_refused:
             gradebook.recall(sheet.record.entered)
             sheet.fill_in(gradebook)
-        errors = attempt(self._remove_abandoned_record)
-        errors += self._outputs.write_files(sheet, refusals, progress)
+        self._set_aside_abandoned_record()
+        errors = self._outputs.write_files(sheet, refusals, progress)
         self.warnings += self._describe_lost_rows(sheet.record)
         refused = [line for lines in refusals.values() for line in lines]
         return sheet, self._migration_errors + refused + errors
@@ -158,18 +172,34 @@ class GradingRun:
             elif new and is_guessed_successor(old, new):
                 yield f"{names[new.id]} has replaced {name}, because their names show the same account"
 
-    def _remove_abandoned_record(self) -> None:
-        """Before one program's CSV file is written, delete a class's record there if all its outputs are gone.
+    def _set_aside_abandoned_record(self) -> None:
+        """Keep a record whose outputs are all gone, since the CSV file may have been deleted by mistake.
 
-        Otherwise the next run would take that file for the class's. Raises OSError.
+        Raises OutputError.
         """
         csv = self._outputs.real_paths.get("csv")
-        if self._outputs.is_class or not csv or has_content(csv):
+        if not csv or not (record := self._abandoned or self._abandoned_by_program(csv)):
             return
+        own = record_path(csv)
+        try:
+            kept = set_aside(record, csv)
+            own.unlink()  # The new files neither belong to it nor take its permissions.
+        except OSError as error:
+            cause = f"its marks can't be set aside: {error.strerror}"
+            raise OutputError(f"{os.path.relpath(own)}: {cause}; delete it, or write to another path") from error
+        cause = f"{os.path.relpath(csv)} and the other outputs of its record were gone, so this run started afresh"
+        remedy = f"delete this run's outputs, rename {os.path.relpath(kept)} to {own.name}, and grade again"
+        self.warnings.append(f"{cause}. To get the earlier marks back, {remedy}")
+
+    def _abandoned_by_program(self, csv: Path) -> ClassRecord | None:
+        """Return a class's record that has no outputs left, if this run writes one program's CSV file in its place."""
+        if self._outputs.is_class or has_content(csv):
+            return None
         with suppress(OutputError):  # There is no record, or none whose outputs can be told.
             record = read_record(record_path(csv), self._outputs.suite.folder, self._given)
             if not self._outputs.made_from(record):
-                record_path(csv).unlink()
+                return record
+        return None
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""

@@ -218,7 +218,7 @@ class GradeOutputs:
             return attempt(print, text, end="", flush=True)
         if self.is_class and form in self.real_paths and form != "csv":
             return self._write_own(WrittenFile(self.real_paths[form], form), text, sheet)
-        was_deleted = form == "csv" and sheet.record.outputs and not os.path.exists(path)
+        was_deleted = form == "csv" and self.csv and not os.path.exists(path)
         like = record_path(self.real_paths[form]) if was_deleted else None  # It gets its permissions back.
         return attempt(write_file, path, text.encode(), append=form == "summary", like=like)
 

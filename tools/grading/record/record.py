@@ -130,6 +130,8 @@ class ClassRecord:
     entered: dict[str, EnteredGrade] = field(default_factory=dict)
     id: str = ""
     """What the stamps of its outputs name. It is empty for a run without a CSV file, which stores nothing."""
+    is_set_aside: bool = False
+    """Whether a run has started afresh and kept this copy. If it is put back, it counts although it has no outputs."""
 
     def names(self) -> dict[str, str]:
         """Return the name of each submission, by its id."""

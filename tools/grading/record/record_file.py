@@ -5,10 +5,13 @@ The file is a JSON object with `version`, the `folder` in which it was written, 
 """
 
 import fcntl
+import glob
 import json
 import os
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -145,5 +148,22 @@ def damaged(file: Path) -> OutputError:
 
 def save_record(record: ClassRecord, csv: Path) -> None:
     """Write the record of a CSV file, with that file's permissions. Raises OSError."""
-    data = {"version": VERSION, "folder": str(csv.parent), **to_json(record, csv.parent)}
-    write_file(record_path(csv), json.dumps(data).encode() + b"\n", like=csv if csv.exists() else None)
+    _write(record, record_path(csv), like=csv if csv.exists() else None)
+
+
+def set_aside(record: ClassRecord, csv: Path) -> Path:
+    """Keep the record of a CSV file under a new name, with its permissions, and return that path. Raises OSError."""
+    own = record_path(csv)
+    path = next(path for number in count(1) if not os.path.lexists(path := own.with_name(f"{own.name}.{number}")))
+    _write(replace(record, is_set_aside=True), path, like=own)
+    return path
+
+
+def records_set_aside(csv: Path) -> list[Path]:
+    """List the earlier records of a CSV file that `set_aside` has kept."""
+    return sorted(csv.parent.glob(f"{glob.escape(record_path(csv).name)}.*"))
+
+
+def _write(record: ClassRecord, file: Path, like: Path | None) -> None:
+    data = {"version": VERSION, "folder": str(file.parent), **to_json(record, file.parent)}
+    write_file(file, json.dumps(data).encode() + b"\n", like=like)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 from contextlib import ExitStack
 from dataclasses import replace
@@ -31,6 +32,8 @@ from support.course import (
 from support.record_runs import SCRIPT, by_title
 
 from control.own_outputs import write_own
+from tools.grading.record.grading_run import GradingRun
+from tools.grading.record.outputs import GradeOutputs
 from tools.grading.record.record import stamp_of
 from tools.grading.record.record_file import locked
 from tools.grading.record.typed_json import from_json, to_json
@@ -51,6 +54,28 @@ def test_record_counts_while_any_output_is_left(form: str) -> None:
         path.unlink()
     grade("in/ann")
     assert marks() == {"Ann": 1, "Bob": 0, "Cy": 0} and CSV.stat().st_mode == Path("class.csv").stat().st_mode
+
+
+@pytest.mark.parametrize("is_class", [True, False], ids=["class", "one program"])
+def test_record_without_outputs_is_set_aside_and_can_be_put_back(is_class: bool) -> None:
+    grade()
+    score("bob", 0.5)
+    CSV.chmod(0o640)
+    grade("in/cy")
+    CSV.unlink()
+    (warning,) = grade("in/ann", is_class=is_class).warnings
+    kept, own = re.search(r"rename (\S+) to (\S+),", warning).groups()
+    assert marks() == {"ann": 1} and os.stat(kept).st_mode & 0o777 == 0o640
+    CSV.unlink()
+    grade("in/cy")  # Starting afresh once more doesn't replace it.
+    outputs = GradeOutputs({"csv": str(CSV)}, None, stamp_of(Path("tests"), [], [TEST]), True, [])
+    assert Path(kept).absolute() in GradingRun(outputs, [TEST], None, []).private_paths()
+    os.rename(kept, own)
+    assert refusal("in/ann").endswith("move it away")
+    CSV.unlink()
+    for _ in range(2):
+        assert (grade("in/ann").warnings, marks()) == ([], FIRST | {"bob": 0.5})
+    assert CSV.stat().st_mode & 0o777 == 0o640
 
 
 def test_renamed_pages_stay_with_their_record() -> None:
