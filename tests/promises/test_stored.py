@@ -16,6 +16,7 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 
 stored/record-N/ is a course that `daadkvs grade` left with a record of version N. stored/make_records.sh
 describes the courses in stored/record-1-places/. stored/record-2-outputs/ has the stamped outputs of release 0.10.0.
+stored/make_merged_records.sh describes stored/record-3-cases/, which test_record_version_3.py reads.
 """
 
 import json
@@ -261,11 +262,18 @@ def test_recorded_batch_stays_discarded(tmp_path: Path, has_record: bool, store:
     assert printed(data, b"joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n") == store
 
 
+def add_section(export: Path) -> None:
+    """Add the column that `--gradebook` requires since release 0.13.0."""
+    header, _, rows = export.read_text().partition("\n")
+    export.write_text(f"{header},Section\n{rows}")
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("version", [1, 2, 3])
+@pytest.mark.parametrize("version", [1, 2, 3, 4])
 def test_record_of_marks(tmp_path: Path, version: int) -> None:
     """Only Eve's work is left. Bob has a hand mark, Cy a kept one, and Ann's grade was changed in Canvas."""
     course = Path(shutil.copytree(HERE / "stored" / f"record-{version}", tmp_path / "course"))
+    add_section(course / "export.csv")
     bob = shutil.copytree(course / "eve", tmp_path / "bob")  # A run only refreshes his page, so give him one.
     grade(course / "tests", "--submissions", bob, "--class", course / "export.csv", "--feedback", course / "pages")
     outputs = {"--csv": "marks.csv", "--gradebook": "upload.csv", "--feedback": "pages", "--class": "export.csv"}
@@ -282,7 +290,7 @@ def test_record_of_marks(tmp_path: Path, version: int) -> None:
     ]
     assert "its grade was changed to 7.00" in done.stderr
     grades = (course / "upload.csv").read_text().splitlines()[1:]
-    assert grades == ["Bob,102,bob,7.50", "Cy,103,cy,10.00", "Eve,105,eve,10.00"]
+    assert grades == ["Bob,102,bob,7.50,", "Cy,103,cy,10.00,", "Eve,105,eve,10.00,"]
     wrong = [(one["line"], one["expected"], one["came"]) for test in results[1]["tests"] for one in test["differences"]]
     assert wrong == [(5, [], "a:ERR_KEY"), (4, ["a:b"], "a:ERR_KEY")]
     assert all(text in (course / "pages" / "Bob.html").read_text() for text in ("Read Your Writes", "<svg"))
@@ -325,6 +333,7 @@ def test_record_above_the_pages(courses: Path) -> None:
 @pytest.mark.parametrize("output", ["--gradebook upload.csv", "--gradebook new.csv --tap in/ann/marks.tap"])
 def test_record_without_a_csv(courses: Path, output: str) -> None:
     os.chdir(courses / "without-csv")
+    add_section(Path("export.csv"))
     assert "from a record" in grade_ann("--tap in/ann/marks.tap").stderr
     done = grade_ann(f"--class export.csv --csv marks.csv {output}")
     assert "Bob: its grade was changed to 3.00" in done.stdout, done.stderr

@@ -14,7 +14,7 @@ from control.output_paths import can_write
 from tools.grading.execution.grader import Grader
 from tools.grading.grade_options import GradeOptions
 from tools.grading.intake.downloads import SubmissionSource, find_sources
-from tools.grading.intake.roster import read_roster
+from tools.grading.intake.roster import Roster, read_roster
 from tools.grading.intake.submissions import (
     Cause,
     Submission,
@@ -40,7 +40,7 @@ from tools.grading.record.record_file import check_csv_place, locked
 from tools.grading.record.record_version_1 import copies_of
 from tools.grading.record.recorded_submission import RecordedResult, result_to_record
 from tools.grading.results.explain import explain
-from tools.grading.results.gradebook import Gradebook, check_is_not_upload
+from tools.grading.results.gradebook import Gradebook, check_is_importable, check_is_not_upload
 from tools.grading.results.scoring import SubmissionResult, total_points
 from tools.grading.running.launch import user_problem
 from tools.grading.running.workers import Workers
@@ -104,10 +104,7 @@ def grade(options: GradeOptions, display: Display) -> int:
 
 def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs, display: Display) -> int:
     """Grade, and write the results. If a signal or an error stops the grading, write those that are finished."""
-    roster = read_roster(options.roster) if options.roster else None
-    if roster:
-        check_is_not_upload(roster)
-    gradebook = Gradebook(roster, total_points(suite.cases), options.column) if roster and options.gradebook else None
+    roster, gradebook = _read_class(options, suite)
     run = GradingRun(outputs, suite.cases, roster if options.is_class else None, options.submissions, options.forget)
 
     hidden = [*confidential_paths(options, suite), *run.private_paths()]
@@ -156,6 +153,19 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
     if suite.problems or errors or write_errors:
         return 2
     return int(not all(result.reaches(options.fail_under) for result in sheet.results(only_due=True)))
+
+
+def _read_class(options: GradeOptions, suite: Suite) -> tuple[Roster | None, Gradebook | None]:
+    """Read the class list, and prepare the upload, if there are any. Raises RosterError."""
+    if not options.roster:
+        return None, None
+    roster = read_roster(options.roster)
+    check_is_not_upload(roster)
+    if not options.gradebook:
+        return roster, None
+    gradebook = Gradebook(roster, total_points(suite.cases), options.column)
+    check_is_importable(roster)
+    return roster, gradebook
 
 
 def _fail(display: Display, *messages: str) -> int:

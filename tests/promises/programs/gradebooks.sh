@@ -56,11 +56,11 @@ cat worksheet.csv
 
 # Names that differ from the class list in punctuation, or are a platform's id.
 cat > teams.csv <<'END'
-Identifier,Full name,Group,Grade,Maximum Grade
-Participant 11,Jo Doe,Team 1,,100.00
-Participant 12,Ann Lee,Team 1,,100.00
-Participant 13,Max Miller,Team 2,,100.00
-Participant 14,Eve Young,A* Team,,100.00
+Identifier,Full name,Group,Grade,Maximum Grade,Last modified (grade)
+Participant 11,Jo Doe,Team 1,,100.00,-
+Participant 12,Ann Lee,Team 1,,100.00,-
+Participant 13,Max Miller,Team 2,,100.00,-
+Participant 14,Eve Young,A* Team,,100.00,-
 END
 submit teams/team-1/master.py "$right"
 submit teams/Team2/master.py "$half"

@@ -300,7 +300,7 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
     students = "rereads.py,101,\nright.py,102,\nAnn,103,\nJo,104,\n"
-    (tmp_path / "export.csv").write_text(f"Student,ID,Store (7)\nPoints Possible,,10.00\n{students}")
+    (tmp_path / "export.csv").write_text(f"Student,ID,Section,Store (7)\nPoints Possible,,,10.00\n{students}")
     (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
     launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"

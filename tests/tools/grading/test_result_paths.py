@@ -9,7 +9,7 @@ from support.grades import CORRECT, SCRIPT, grade, hand_in
 
 pytestmark = pytest.mark.long
 
-EXPORT = "Student,ID,Store (7)\nPoints Possible,,5\nAnn,101,\n"
+EXPORT = "Student,ID,Section,Store (7)\nPoints Possible,,,5\nAnn,101,\n"
 FILES = {
     "tests/one.txt": SCRIPT,
     "tests/one.out": "a:b\n",

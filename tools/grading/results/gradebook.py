@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from control.own_outputs import users_files
-from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student
+from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise
 from tools.grading.results.grade_column import CANVAS_ASSIGNMENT, GradeColumn, canonical, canvas_maximums
 
 _KEPT_COLUMNS = {
@@ -30,7 +30,10 @@ _KEPT_COLUMNS = {
     ),
     RosterKind.MOODLE: ("identifier", "full name", "last modified (grade)"),
 }
-"""What an upload has besides the grades. Each importer refuses a file without the last of these columns."""
+"""What an upload has besides the grades."""
+
+_REQUIRED_COLUMNS = {RosterKind.CANVAS: "Section", RosterKind.MOODLE: "Last modified (grade)"}
+"""Each importer refuses a file without this column, although a class list doesn't need it."""
 
 _EXEMPT = ("EX", "N/A")
 """Canvas's cells for a student who is excused from the assignment, or was not given it."""
@@ -171,6 +174,14 @@ class Gradebook:
         return grade
 
 
+def check_is_importable(roster: Roster) -> None:
+    """Raise RosterError if the platform would refuse an upload that is made from this export."""
+    required = _REQUIRED_COLUMNS[roster.kind]
+    if normalise(required) not in roster.columns:
+        cause = f"it has no column {required}, without which {roster.kind.value} refuses an upload"
+        raise RosterError(f"{roster.path}: {cause}; export it again, and keep that column")
+
+
 def check_is_not_upload(roster: Roster) -> None:
     """Raise RosterError if a class list is one of our uploads, which lacks students, and may never have been uploaded.
 
@@ -188,7 +199,7 @@ def _has_form_of_upload(roster: Roster) -> bool:
     if roster.kind is RosterKind.PLAIN:
         return False
     kept = _KEPT_COLUMNS[roster.kind]
-    is_importable = kept[-1] in roster.columns
+    is_importable = normalise(_REQUIRED_COLUMNS[roster.kind]) in roster.columns
     others = [title for title in roster.columns if title not in kept]
     if not is_importable or len(others) != 1:
         return False

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 
 WRONG = "print('a:c')\n"
 UNJUDGED = "import course_package\n"
-EXPORT = "Student,ID,SIS Login ID,Store (7),Quiz (8)\nPoints Possible,,,1,1\n"
+EXPORT = "Student,ID,SIS Login ID,Section,Store (7),Quiz (8)\nPoints Possible,,,,1,1\n"
 EXPORT += "=Ann,1,ann,,\nBob,2,bob,,\nCy,3,cy,,\nZoë,4,zoe,,\n"
 FORMS = ["csv", "json", "tap", "feedback", "gradebook", *["junit"] * bool(find_spec("junitparser"))]
 FIRST = {"=Ann": 0, "Bob": 1, "Cy": None, "Zoë": 0}
@@ -55,7 +55,7 @@ def marks(form: str) -> dict[str, float | None]:
     if form == "csv":
         cells = {row[0].lstrip("'"): row[1] for row in [*csv.reader(text.splitlines())][2:]}
     elif form == "gradebook":  # It has no row for a student without a mark.
-        cells = dict.fromkeys(FIRST, "") | {row[0]: row[3] for row in [*csv.reader(text.splitlines())][1:]}
+        cells = dict.fromkeys(FIRST, "") | {row[0]: row[4] for row in [*csv.reader(text.splitlines())][1:]}
     elif form == "feedback":
         cells = dict(re.findall(r"<h1>(.*): (?:(\d) of 1 points|no mark)</h1>", text))
     elif form == "tap":

@@ -11,7 +11,7 @@ from support.record_runs import by_title
 
 from control.own_outputs import write_own
 from tools.grading.intake.roster import RosterError, read_roster
-from tools.grading.results.gradebook import Gradebook, check_is_not_upload
+from tools.grading.results.gradebook import Gradebook, check_is_importable, check_is_not_upload
 
 
 @pytest.fixture
@@ -58,10 +58,10 @@ def test_canvas_round_trip(tests: Path) -> None:
 
 @pytest.mark.long
 def test_replaced_grades_are_listed(tests: Path) -> None:
-    export = "Student,ID,Store (7)\nPoints Possible,,20.00\nAnn,101,12.5\nBob,102,20\nCy,103,\nDi,104,B+\n"
+    export = "Student,ID,Section,Store (7)\nPoints Possible,,,20.00\nAnn,101,,12.5\nBob,102,,20\nCy,103\nDi,104,,B+\n"
     uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
     written, stdout = filled(tests, export, dict.fromkeys(uploads, CORRECT))
-    assert written.splitlines()[1:] == ["Ann,101,20.00", "Cy,103,20.00", "Di,104,20.00"]
+    assert written.splitlines()[1:] == ["Ann,101,,20.00", "Cy,103,,20.00", "Di,104,,20.00"]
     assert stdout.partition("was exported.\n")[2].splitlines()[0] == "  Cy: 20.00 in an empty cell"
     assert stdout.partition("Needs your attention:\n")[2].splitlines() == [
         "  Ann: the gradebook had 12.5, which was replaced by 20.00",
@@ -92,6 +92,21 @@ def test_moodle_round_trip(tests: Path) -> None:
 def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
     with pytest.raises(RosterError, match=message):
         Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), 1, column)
+
+
+def test_worksheet_that_moodle_would_not_take_back_is_refused(tmp_path: Path) -> None:
+    hand_in(tmp_path, {"whole.csv": MOODLE, "cut.csv": MOODLE.replace("(grade)", "(submission)")})
+    check_is_importable(read_roster(tmp_path / "whole.csv"))
+    with pytest.raises(RosterError, match=r"no column Last modified \(grade\)"):
+        check_is_importable(read_roster(tmp_path / "cut.csv"))
+
+
+@pytest.mark.long
+def test_export_without_section_is_refused_before_grading(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"in.csv": "Student,ID,Store (7)\nPoints Possible,,5\nann,1,\n", "ann.py": CORRECT})
+    options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--csv", tmp_path / "marks.csv"]
+    done = grade(tests, "--submissions", tmp_path / "ann.py", *options)
+    assert (done.returncode, done.stdout) == (2, "") and "no column Section" in done.stderr
 
 
 def entered(folder: Path, export: str | bytes) -> tuple[str, list[str]]:
@@ -190,7 +205,7 @@ def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("file", "missing"), [("team1_104_900_master.py", ""), ("jdoe.py", "0.00")])
+@pytest.mark.parametrize(("file", "missing"), [("doejo_104_900_master.py", ""), ("jdoe.py", "0.00")])
 def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str, missing: str) -> None:
     """Only a bulk download can hide a group's other members."""
     hand_in(tmp_path, {"in.csv": CANVAS, file: CORRECT})
@@ -239,14 +254,18 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
 @pytest.mark.parametrize(
     ("export", "file", "reason"),
     [
-        ("Student,ID,Store (7)\nJo,104,\n", "jo_104_900_master.py", "it has no Points Possible"),
-        ("Student,ID,Store (7)\nPoints Possible,,5\nJo,104,\n", "anon_aB3dE_900_master.py", "anonymous grading"),
+        ("Student,ID,Section,Store (7),Quiz\nJo,104,\n", "jo_104_900_master.py", "it has no Points Possible"),
+        (
+            "Student,ID,Section,Store (7)\nPoints Possible,,,5\nJo,104,\n",
+            "anon_aB3dE_900_master.py",
+            "anonymous grading",
+        ),
     ],
 )
 def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) -> None:
     written, stdout = filled(tests, export, {file: CORRECT})
     (line,) = stdout.partition("Needs your attention:\n")[2].splitlines()
-    assert written == "Student,ID,Store (7)\n" and reason in line
+    assert written == "Student,ID,Section,Store (7)\n" and reason in line
 
 
 @pytest.mark.long
@@ -261,8 +280,14 @@ def test_moodle_status(tests: Path) -> None:
     }
     rows = (f"Participant {number},{name},{status},10,\n" for number, (name, status) in enumerate(statuses.items()))
     download = {f"{name}_assignsubmission_file/master.py": CORRECT for name in ("Late_0", "Draft_1")}
-    written, stdout = filled(tests, "Identifier,Full name,Status,Maximum Grade,Grade\n" + "".join(rows), download)
-    assert [row.partition(",")[2] for row in written.splitlines()[1:]] == ["Late,10.00", "Draft,10.00", "Absent,0.00"]
+    written, stdout = filled(
+        tests, "Identifier,Full name,Status,Maximum Grade,Grade,Last modified (grade)\n" + "".join(rows), download
+    )
+    assert [row.partition(",")[2] for row in written.splitlines()[1:]] == [
+        "Late,10.00,",
+        "Draft,10.00,",
+        "Absent,0.00,",
+    ]
     results, _, attention = stdout.partition("Needs your attention:\n")
     assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
     assert [line.split()[0] for line in attention.splitlines()] == [
@@ -276,7 +301,7 @@ def test_moodle_status(tests: Path) -> None:
 
 @pytest.mark.long
 def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
-    export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
+    export = 'Student,ID,SIS Login ID,Section,Store (7),Quiz\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
     download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "print('a:c')"}
     filled(tests, export, download, "--feedback", str(tmp_path / "pages"), "--json", str(tmp_path / "marks.json"))
     pages = {path.stem: path.read_text() for path in (tmp_path / "pages").glob("*.html")}

@@ -72,11 +72,11 @@ def test_full_disk_affects_only_the_large_submission(tests: Path, tmp_path: Path
 
 
 def test_gradebook_cell_is_unchanged(tests: Path, tmp_path: Path) -> None:
-    export = "Student,ID,Store (7)\nPoints Possible,,3\nAnn,101,\n"
+    export = "Student,ID,Section,Store (7)\nPoints Possible,,,3\nAnn,101,\n"
     path = hand_in(tmp_path, {**TOO_LARGE["working copy"][1], "class.csv": export}) / "class.csv"
     options = ["--class", path, "--gradebook", tmp_path / "upload.csv", "--csv", tmp_path / "marks.csv"]
     done = grade(tests, "--submissions", tmp_path / "ann", *options, wrapper=small_disk(tmp_path))
-    assert (done.returncode, (tmp_path / "upload.csv").read_text()) == (2, "Student,ID,Store (7)\n")
+    assert (done.returncode, (tmp_path / "upload.csv").read_text()) == (2, "Student,ID,Section,Store (7)\n")
 
 
 def test_room_for_one_copy_is_enough(tests: Path, tmp_path: Path) -> None:
