@@ -48,7 +48,7 @@ def _with_error(text: str, tests: Sequence[CaseResult]) -> str:
 
 
 def _check_guess(submission: Submission) -> str:
-    return f"no test passed, so check that the intended program ran. {submission.guess}"
+    return f"it printed no answer that earned points, so check that the intended program ran. {submission.guess}"
 
 
 def _has_right_answer(test: CaseResult) -> bool:
@@ -64,12 +64,13 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
     has_points = any(test.score for test in tests)
     has_forked = any(mark.forked for test in tests for mark in test.marks)
     if submission.rules.separate_processes and has_points and not has_forked:
-        yield "it never started another process, so check that it has real servers and clients"
+        yield "no second process was seen in any run, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
         yield f"it failed {_names(starved)} while the machine was busy"
     if misprinted := [test for test in tests if test.share < 1 and any(map(_has_only_wrong_format, test.marks))]:
         pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
-        yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"
+        finding = f"its output in {_names(misprinted)} would be correct under a pattern"
+        yield f"{finding}; to accept it, set {as_setting(pattern)}"
     if unrewarded := [test for test in tests if test.shown.sole_fault]:
         cause = unrewarded[0].shown.sole_fault
         yield f"all answers were correct in {_names(unrewarded)}, but earned no points. {cause}"
@@ -89,7 +90,7 @@ def _doubts_about_the_program(submission: Submission, tests: Sequence[CaseResult
         yield from submission.doubts
     causes = [mark.environment_cause for test in tests for mark in test.marks if mark.environment_cause]
     if causes and causes[0] not in shown:
-        yield f"the setup may be at fault. {causes[0]}"
+        yield f"is the setup at fault, or the program? {causes[0]}"
 
 
 def _has_only_wrong_format(mark: Mark) -> bool:

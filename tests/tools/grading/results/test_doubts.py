@@ -48,7 +48,7 @@ def test_zero_for_correct_answers(run: RunResult, cause: str, settings: dict[str
 def test_points_lost_to_the_format(output: bytes, settings: dict[str, str]) -> None:
     result, (concern,) = assess(RunResult(output, b"", "ended"), **settings)
     assert result.score < 1
-    assert concern.startswith("only its output format was wrong in case") and result.shown.suggested_pattern in concern
+    assert concern.startswith("its output in case would be correct") and result.shown.suggested_pattern in concern
     assert assess(RunResult(output.replace(b"red", b"ERR_KEY", 1), b"", "ended"), **settings)[1] == []
 
 
@@ -134,7 +134,7 @@ def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
     results, _, attention = grade(tests, "--submissions", *folder.iterdir()).stdout.partition("Needs your attention:\n")
     assert results.count("1 of 1 points") == 2
     assert [line.partition(",")[0] for line in attention.splitlines()] == [
-        "  fake: it never started another process"
+        "  fake: no second process was seen in any run"
     ] * is_required
 
 
@@ -178,7 +178,7 @@ def test_doubt_about_the_program_withholds_only_a_partial_mark() -> None:
 def test_missing_package_may_be_the_fault_of_the_setup() -> None:
     first_answer = cases.CORRECT.splitlines(keepends=True)[0]
     _, found = assess(RunResult(first_answer, b"ModuleNotFoundError: No module named 'grpc'\n", "ended"))
-    assert any(one.startswith("the setup may be at fault.") and "grpc" in one for one in found)
+    assert any(one.startswith("is the setup at fault") and "grpc" in one for one in found)
 
 
 def with_marks(*marks: Mark, has_answers: bool = True) -> CaseResult:
