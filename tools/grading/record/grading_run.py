@@ -94,7 +94,7 @@ class GradingRun:
         files = {copy for copies in self._record_copies.values() for copy in copies}
         for path in self._result_paths:
             files.update([path, record_path(path)], records_set_aside(path), path.glob("*.html"))
-        earlier = {work.source.path for work in self._stored.works}
+        earlier = {path for work in self._stored.works for path in (work.source.path, *work.source.parts)}
         return [*filter(os.path.isfile, sorted(files)), *filter(os.path.exists, earlier)]
 
     def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
