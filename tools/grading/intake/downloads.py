@@ -5,7 +5,7 @@ platforms.py parses the names of their entries. A name alone never makes one sub
 | entries that name one account | are one submission if |
 |---|---|
 | inside one given folder or archive | always |
-| in several of those | one of them has other accounts too, so that it is a download |
+| in several of those | one of them has other accounts too, so that it is a download, and no file id has two contents |
 | given one by one | the platform's export lists the account, or their content shows it (joining.py) |
 
 When a student uploads a file name for the second time, Canvas renames `master.py` to `master-1.py`. But the number may
@@ -13,12 +13,14 @@ also be the student's own, so a file keeps both names where that is harmless, an
 to it.
 """
 
+import filecmp
 import os
 import re
 import shutil
 import zipfile
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -127,12 +129,26 @@ def _weigh_accounts(
     for entry, upload in listing.uploads.items():
         (given if listing.is_given(entry) else inside[listing.holders[entry]]).append(upload)
     earlier = {source.account.key for source in known if source.account and source.account.evidence > Evidence.NAME}
-    certain = {account for uploads in inside.values() for account in accounts_of_a_class(uploads)}
+    disputed = _with_different_copies(listing.uploads)
+    classes = [accounts_of_a_class(uploads) for uploads in inside.values()]
+    certain = {account for accounts in classes if accounts.isdisjoint(disputed) for account in accounts}
     if roster:  # A student's own folder may hold a classmate's upload, so the export vouches for nothing inside one.
         enclosed = {upload.account for uploads in inside.values() for upload in uploads}
         certain |= listed_accounts(roster, {upload.account for upload in given} - enclosed)
     likely = earlier | accounts_of_a_class(given)
     return dict.fromkeys(likely, Evidence.NEIGHBOURS) | dict.fromkeys(certain, Evidence.DOWNLOAD)
+
+
+def _with_different_copies(uploads: Mapping[Path, Upload]) -> set[Account]:
+    """Return the accounts that have different files under one file id. Those can't be from Canvas's downloads."""
+    first: dict[Upload, Path] = {}
+    accounts = set()
+    for entry, upload in uploads.items():
+        other = first.setdefault(upload, entry)
+        with suppress(OSError):  # Grading reports a file that can't be read.
+            if upload.file_id and other != entry and not filecmp.cmp(other, entry, shallow=False):
+                accounts.add(upload.account)
+    return accounts
 
 
 def _groups(listing: _Listing, evidence: Mapping[Account, Evidence]) -> Iterator[_Group]:
@@ -266,7 +282,8 @@ def _is_download(entries: Collection[Path], is_folder: Callable[[Path], bool] = 
     A download has the accounts of several students, or else nothing but uploads under a single name.
     """
     uploads = _parse_all(entries, is_folder).values()
-    if any(path.name.lower() in PROGRAMS for path in entries) or 2 * len(uploads) <= len(entries):
+    strays = [path for path in entries if not parse_upload(path.name)]  # not the folders of unpacked uploads
+    if any(path.name.lower() in PROGRAMS for path in entries) or len(uploads) <= len(strays):
         return False
     has_one_name = len(uploads) == len(entries) and len({upload.account.name for upload in uploads}) == 1
     return bool(accounts_of_a_class(uploads)) or (has_one_name and not contradicted(uploads))

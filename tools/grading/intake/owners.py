@@ -5,9 +5,10 @@ Each submission is looked up in the class list, and the first rule that finds an
 | class list | submission | rules |
 |---|---|---|
 | plain | any | the column submission: exactly, and then without letter case and archive suffix |
-| Canvas | from a Canvas download, or a folder that is named after its entry | the user id |
+| Canvas | from a Canvas download | the user id |
 | Moodle | from a Moodle download | the group's name as Moodle writes it; the participant number with the name |
 | Canvas, Moodle | from elsewhere | the group's name, a login, an email address or a name |
+| Canvas, Moodle | a folder into which an upload was unpacked | loosely: the id with the name |
 | Canvas, Moodle | any | loosely: the letters and digits of a group's name |
 | Canvas, Moodle | from elsewhere | loosely: those of a student's name, or the user id or participant number |
 
@@ -149,8 +150,7 @@ class _Directory:
     def _exactly(self, submission: Submission) -> list[_Claim]:
         if submission.account:
             return self._on_platform(submission.account)
-        unpacked = parse_upload(submission.name)  # The teacher may have unpacked each upload into a folder.
-        return self._named(normalise(submission.name)) or (self.confirming(unpacked.account) if unpacked else [])
+        return self._named(normalise(submission.name))
 
     def confirming(self, account: Account) -> list[_Claim]:
         """List the students whose account this certainly is."""
@@ -165,6 +165,9 @@ class _Directory:
         return []
 
     def _loosely(self, submission: Submission) -> list[_Claim]:
+        unpacked = None if submission.account else parse_upload(submission.name)
+        if unpacked and (owners := self.confirming(unpacked.account)):
+            return owners
         name = submission.account.name if submission.account else submission.name
         members = self._by_bare_team[_bare(name)]
         others = [] if submission.account else self._by_bare_key[normalise(name)]

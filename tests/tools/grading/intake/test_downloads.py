@@ -100,6 +100,13 @@ def test_names(tmp_path: Path, files: list[str], pattern: str, names: list[str])
     assert [submission.name for submission in find_submissions(sorted(folder.glob(pattern)), tmp_path)] == names
 
 
+def test_folders_that_look_like_downloads_but_disagree_stay_apart(tmp_path: Path) -> None:
+    for name in ("ann", "bob"):
+        hand_in(tmp_path / name, {"kvs_1_2026_master.py": name, "lib_2_2025_util.py": ""})
+    found = find_submissions([tmp_path / "ann", tmp_path / "bob"], tmp_path)
+    assert [submission.name for submission in found] == ["ann/kvs_1", "ann/lib_2", "bob/kvs_1", "bob/lib_2"]
+
+
 @pytest.mark.parametrize(
     ("files", "alone", "among_others"),
     [

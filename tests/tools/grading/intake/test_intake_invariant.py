@@ -21,6 +21,8 @@ from tools.grading.judging.marking import Mark
 from tools.grading.record.recorded_submission import result_to_record
 from tools.grading.results.scoring import CaseResult, result_of
 
+pytestmark = pytest.mark.long
+
 TEST = case(record_runs.SCRIPT, points=100)
 PEOPLE = ["Ann Lee", "Bob Ray", "Cy Poe", "Di Fox", "Ed Kim"]
 
@@ -28,7 +30,7 @@ STARTS = [
     *("Assignment_1", "assignment_1", "hw_1", "HW_1", "lab_1", "cs_451", "CS451_2026", "kvs_2026", "group_{group}"),
     *("kvs_assignment_1", "hw_LATE_1", "anon_cs451", "{login}_1", "cs_102", "2026_03", "Lab 1_1_assignsubmission"),
 ]
-NUMBERS = ["{number}", "2026", "202603{day}", "{day}0", "file"]
+NUMBERS = ["{number}", "{number}", "2026", "202603{day}", "{day}0", "file"]
 ENDS = ["{login}", "{Login}", "group{day}", "group-{group}", "kvs", "master", "{number}_{login}"]
 
 FORMS = {

@@ -187,6 +187,14 @@ def test_team_in_a_canvas_download_is_matched_by_id(tmp_path: Path) -> None:
     assert owners(tmp_path, "Student,ID\nAnn,101\nBob,102\n", *files) == [1, 0]
 
 
+def test_upload_counts_instead_of_its_unpacked_copy(tmp_path: Path) -> None:
+    names = ("ann_101_900_kvs", "bob_102_901_kvs")
+    hand_in(tmp_path / "all", {name + end: CORRECT for name in names for end in (".zip", "/master.py")})
+    submissions = find_submissions([tmp_path / "all"], tmp_path)
+    found = matches(tmp_path, "Student,ID\nAnn,101\nBob,102\n", *submissions)
+    assert [submissions[at].name for _, at in found] == ["ann", "bob"]
+
+
 def test_parts_of_one_submission_in_different_rows_give_no_mark(tmp_path: Path) -> None:
     files = ("hw_1_2601_master.py", "hw_1_2602_bob.py", "cs_451_2603_cy.py")
     for cell, expected in (("hw_1_2602_bob", ["?", "?"]), (files[0], [0, 0])):
