@@ -16,7 +16,7 @@ hand_in() { # FOLDER COMMAND
 grade() { "$daadkvs" grade tests --quiet --class export.csv --csv marks.csv --gradebook upload.csv --submissions "$@"; }
 
 for name in ann cy eve; do hand_in $name 'echo a:b'; done
-hand_in bob 'echo a:ERR_KEY'
+hand_in bob 'grep get | sed s/.*/a:ERR_KEY/'
 hand_in di 'exit 1'
 grade ann bob cy di eve
 sed -i 's/^Bob,[^,]*/Bob,1.5/' marks.csv
