@@ -174,6 +174,7 @@ def _fail(display: Display, *messages: str) -> int:
 
 
 def _prepare_command(options: GradeOptions, suite: Suite, workers: Workers) -> list[Submission]:
+    assert options.master
     try:
         return check_access([replace(by_command(options.master, options.python), rules=suite.rules)], workers)
     except SubmissionError as error:
