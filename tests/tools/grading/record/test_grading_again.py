@@ -238,7 +238,7 @@ SPOILT = [
     ("csv", "Bob,", "Robert,", "'Robert' was added or renamed"),
     ("csv", "score", "points", "no longer has the columns"),
     ("json", "1.0", "0.5", "not an unchanged output"),
-    ("gradebook", "bob,1.00", "bob,0.50", "not an unchanged output"),
+    ("gradebook", "bob,,1.00", "bob,,0.50", "not an unchanged output"),
     ("feedback/Bob.html", "</h1>", "</h1>Well done", "not an unchanged output"),
     (".csv.record", '"version": 4', '"version": 5', "from a newer release"),
     (".csv.record", '"gained": 1', '"gained": "1"', "is damaged"),
