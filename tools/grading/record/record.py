@@ -164,7 +164,8 @@ class ClassRecord:
         """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
         known = list(self.works)
         for at, work in enumerate(known):
-            if work.lies_in(given):  # If the run has found it there, its successor replaces it.
+            # If the run has found it there, its successor replaces it.
+            if work.lies_in(given) and work.result.cause is not Cause.SPLIT:
                 known[at] = replace(work, is_withdrawn=True)
         known = [after_splitting(work, works) for work in known]
         found = []
