@@ -4,7 +4,7 @@ The script's keys and values are located in each output line. The text around th
 common layouts are combined into candidate patterns. The caller tests whether a candidate accepts the program.
 
 A pattern must fit other scripts too, so it never contains a key or a value of this one. Nor may it ignore a line that
-has the form of an answer, because that would hide a bug.
+could be an entry of the store, even one without a value, because that would hide a bug.
 """
 
 import json
@@ -127,21 +127,53 @@ def _combine(layouts: Sequence[_Layout], runs: Sequence[tuple[Case, bytes]]) -> 
     start = f"^(?:{_any_of(prefixes)})*+" if any(prefixes) else "^"
     key = ""
     if any(separators):
-        separator = _any_of(separators) if len(separators - {""}) == 1 else f"(?:{_any_of(separators)})"
+        separator = _any_of({re.sub(" +$", r"(?:\g<0>|$)", one) for one in separators})  # A line's end is stripped.
+        separator = separator if len(separators - {""}) == 1 else f"(?:{separator})"
         key = rf"(?P<key>\S+?){separator}" if all(separators) else rf"(?:(?P<key>\S+?){separator})?"
-    value = rf"(?P<value>\S.*?)(?:{_any_of(suffixes)})?$" if any(suffixes) else r"(?P<value>\S.*)$"
+    empty = "|" if all(separators) else ""  # A key without a value must count as a wrong answer, in any test.
+    value = rf"(?P<value>{empty}\S.*?)(?:{_any_of(suffixes)})?$" if any(suffixes) else rf"(?P<value>{empty}\S.*)$"
     log_prefixes = set()
     for case, stdout in runs:
         for line in _misread(case.with_pattern(start + key + value), stdout):
             word = re.split(r"(?<=.)[\s:]", re.sub(start, "", to_text(line)))[0]
-            entry = re.search(start + key + value, to_text(line))
-            is_entry = entry and all(text and text.isalnum() for text in map(entry.groupdict().get, ("key", "value")))
-            if is_entry or _find_all(case.keys | case.values, from_text(word)):  # a wrong answer, not a log line
+            if _find_all(case.keys | case.values, from_text(word)):  # a wrong answer, not a log line
                 return None
             log_prefixes.add(_generalize(word))
     if len(log_prefixes) > _MAX_LOG_PREFIXES:
         return None
-    return start + (f"(?!{_any_of(log_prefixes)})" if log_prefixes else "") + key + value
+    pattern = start + (f"(?!{_any_of(log_prefixes)})" if log_prefixes else "") + key + value
+    drops_entry = any(_drops_entry(case.with_pattern(pattern), stdout, start, key + value) for case, stdout in runs)
+    return None if drops_entry else pattern
+
+
+def _drops_entry(case: Case, stdout: bytes, prompts: str, answer_form: str) -> bool:
+    """Check whether a case's pattern drops a line that could be an entry of a store."""
+    output = ParsedOutput(case, stdout)
+    dropped = {*output.raw} - {output.raw[position] for position in output.positions}
+    gets = sum(question.key is not None for question in case.questions)
+    is_layout_unknown = len(output.answers) <= gets < len(case.questions)  # All stores seem to be empty.
+    for line in dropped:
+        if is_layout_unknown and _find_all(case.keys, line) and not re.search(rb"(?i)\b(put|get)\b", line):
+            return True
+        if _may_be_entry(case, re.sub(prompts, "", to_text(line)), answer_form):
+            return True
+    return False
+
+
+def _may_be_entry(case: Case, text: str, answer_form: str) -> bool:
+    """Check whether a line without its prompts could be an entry of a store, however wrong its key or its value."""
+    line = _without_colours(from_text(text))
+    if keys := _find_all(case.keys, line):
+        before, after = line[: keys[0].start()], line[keys[0].end() :]
+        if not re.search(rb"\w", before) and not re.match(rb"\s+\w\S*\s+\S", after):  # or else it begins a sentence
+            return True
+    entry = re.match(answer_form, f"?{text}")  # The question mark lets an empty key match.
+    if not entry or not entry.groupdict().get("key"):
+        return False
+    key, value = entry["key"].removeprefix("?"), entry["value"]
+    if not value:  # With a word for its key, this is a heading.
+        return not key or key.isdigit()
+    return from_text(value) in case.values or re.fullmatch(r"[\w.-]+", key + value) is not None
 
 
 def _any_of(expressions: set[str]) -> str:

@@ -51,6 +51,40 @@ def test_no_pattern_hides_a_key_from_an_earlier_run(prompt: str) -> None:
     assert marked(output, check="guarantees").suggested_pattern == ""
 
 
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+@pytest.mark.parametrize(
+    "layout", ["{0}:{1}\n", "> {0}:{1}\n", "{0}: {1}\n", "[{n}] {0} = '{1}'\n", "log\n{0} is {1}\n"]
+)
+@pytest.mark.parametrize("entry", ["c:", "c:0", "c:(null)", "c:not found", "old_1:v-2", "B:big", "6:", ":", ":red"])
+def test_no_pattern_drops_an_entry_of_the_store(entry: str, layout: str, check: str) -> None:
+    """Nor may the pattern that another test of the program suggests."""
+    key, value = entry.split(":")
+    lines = decorated(layout).splitlines(keepends=True)
+    end = len(lines) * 2 // 3  # of the store
+    output = b"".join([*lines[:end], layout.format(key, value, n=1).encode(), *lines[end:]])
+    assert marked(output, check=check).suggested_pattern == ""
+    if key and (pattern := marked(decorated(layout), check=check).suggested_pattern):
+        assert not marked(output, check=check, pattern=pattern).correct
+
+
+@pytest.mark.parametrize("line", [b"c", b"  c ->", b"\x1b[1mc\x1b[0m = None"])
+def test_no_pattern_drops_a_key_in_another_layout(line: bytes) -> None:
+    assert marked(CORRECT.replace(b"big\nc", b"big\n%s\nc" % line), check="guarantees").suggested_pattern == ""
+
+
+@pytest.mark.parametrize(
+    ("line", "is_dropped"), [(b"server 1 has x = a", False), (b"Entry x:", False), (b"> get 5 x", True), (b"hi", True)]
+)
+def test_store_that_should_be_empty_may_have_any_layout(line: bytes, is_dropped: bool) -> None:
+    script = b"joinServer 0\njoinServer 1\nbreakConnection 0 1\njoinClient 5 0\nput 5 x a\nget 5 x\nprintStore 1"
+    assert bool(marked(b"x:a\n" + line, script=script).suggested_pattern) == is_dropped
+
+
+@pytest.mark.parametrize("noise", [b"Store:", b"DEBUG: ready", b"a server has started", b"got c from 1", b"-----"])
+def test_pattern_drops_noise(noise: bytes) -> None:
+    assert marked(noise + b"\n" + CORRECT, check="guarantees").suggested_pattern
+
+
 @pytest.mark.parametrize("line", [b"a=red b=big", b"{'a': 'red', 'b': 'big'}", b"red,big", b"red (a)", b"keya:red"])
 def test_no_pattern_contains_a_key_or_value(line: bytes) -> None:
     """Such a line is treated like any log line."""
