@@ -37,7 +37,6 @@ from tools.grading.bug_search.saving import check_folder
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
-from tools.grading.judging.expected import GUARANTEES_ADVICE
 from tools.grading.judging.patterns import as_setting
 from tools.grading.judging.settings import CaseSettings, SettingError, SubmissionSettings
 from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
@@ -86,7 +85,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     except signals.Stop as stop:  # before or after the search
         return 128 + stop.signum
     except (SuiteError, SettingError, SubmissionError, OutputError) as error:
-        return fail(*(message.replace(GUARANTEES_ADVICE, ", or omit --strict") for message in error.args))
+        return fail(*error.args)
     except CannotRunError as error:
         summary, *output = error.args
         status = fail(f"the program can't be run: {summary}")
@@ -138,6 +137,7 @@ def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner, rep
     if not report.failures or _given(options, "time", "scripts"):
         seconds = _RANDOM_SECONDS if options.time is None else options.time
         search.run_random(islice(random_scripts(options.seed), options.scripts), seconds)
+    report.finish_search()
     return True
 
 

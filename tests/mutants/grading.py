@@ -83,6 +83,16 @@ MUTANTS = [
         ),
     ),
     Mutant(
+        "a rerun that the budget cuts short counts",
+        "tools/grading/execution/reruns.py",
+        "if lacked_time or failure_of_run(run):",
+        "if failure_of_run(run):",
+        fails(
+            "tools/grading/execution/test_reruns_in_process.py::test_rerun_that_the_budget_cuts_short_is_no_evidence",
+            "assert after(count, is_next_cut=True) == after(count, is_next_cut=False), count",
+        ),
+    ),
+    Mutant(
         "a merged reading forgets its last answer",
         "tools/grading/judging/readings.py",
         "shared[line] = answer",

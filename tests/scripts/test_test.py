@@ -69,7 +69,7 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert "ZeroDivisionError" in page and sentence not in page
     search(program(tmp_path, "main(Plain())"), saved, status=0)
-    assert "replay of this script passed" in (tmp_path / saved).with_suffix(".html").read_text()
+    assert "Passed in the latest replay" in (tmp_path / saved).with_suffix(".html").read_text()
 
 
 @pytest.mark.long

@@ -25,6 +25,8 @@ class Store:
 
     breaks = ()
     """The guarantees that the computed answers may violate."""
+    cause = ""
+    """What a hint must ask about, so that it leads to this bug."""
     is_ordinary = True
     """Whether the fault shows at once and every time, so that feedback must name its exact line."""
 
@@ -113,6 +115,7 @@ class Store:
 
 class StaleReads(Store):
     breaks = "Read Your Writes", "Monotonic Reads", "ERR_KEY instead of ERR_DEP"
+    cause = "forget what it has seen"
 
     def get(self, client, key):
         self.sessions.clear()
@@ -121,6 +124,7 @@ class StaleReads(Store):
 
 class OneHop(Store):
     breaks = "Eventual Consistency", "Availability"
+    cause = "miss a server or a link"
 
     def stabilize(self):
         self.gossip()
@@ -128,11 +132,58 @@ class OneHop(Store):
 
 class IgnoresPartitions(Store):
     breaks = ("Partition Isolation",)
+    cause = "use a broken link"
 
     def stabilize(self):
         links, self.links = self.links, {(one, other) for one in self.running for other in self.running}
         super().stabilize()
         self.links = links
+
+
+_BY_LOST_WRITES = "Write Retention", "Eventual Consistency", "Availability", "Read Your Writes", "Monotonic Reads"
+
+
+class KeepsFirstServer(Store):
+    """A client uses the server that it joined for as long as that runs."""
+
+    breaks = "Partition Isolation", *_BY_LOST_WRITES
+    cause = "a client ignores a change of its connections"
+    homes = None
+
+    def joinClient(self, client, server):
+        self.homes = {client: server} | (self.homes or {})
+        super().joinClient(client, server)
+
+    def neighbours(self, node):
+        home = (self.homes or {}).get(node)
+        return [self.stores[home]] if home in self.running else super().neighbours(node)
+
+
+class DropsPutsOfGuests(Store):
+    """A server ignores the puts of a client that joined another."""
+
+    breaks = _BY_LOST_WRITES
+    cause = "a server lose a write"
+    homes = None
+
+    def joinClient(self, client, server):
+        self.homes = {client: server} | (self.homes or {})
+        super().joinClient(client, server)
+
+    def put(self, client, key, value):
+        self.sessions[client, key] = self.number, value
+        if self.neighbours(client)[0] is self.stores[self.homes[client]]:
+            super().put(client, key, value)
+
+
+class GetAddsKey(Store):
+    breaks = ("Validity",)
+    cause = "add the key to the store"
+
+    def get(self, client, key):
+        answer = super().get(client, key)
+        self.neighbours(client)[0].setdefault(key, (0, ""))
+        return [f"{key}:ERR_KEY"] if answer == [f"{key}:"] else answer
 
 
 class CutsValues(Store):

@@ -2,27 +2,37 @@
 
 `Run` is the truth about one planted program on one script. Each sentence is searched for the claims in `_CLAIMS`. If
 what is left of it still mentions a line or a violation, it counts as false, so that new wording must get a rule here.
+So does a sentence about the inside of the program, unless it is a question.
 """
 
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import cached_property
 from pathlib import Path
+from typing import Any
 
 from submissions.planted import CrashError, Gossips, Store, combine
 
-from support.feedback_readers import Output, Quote, Statement
+from support.feedback_readers import CorrectRun, Output, Quote, Statement
 
 GUARANTEE = (
     "Validity|Partition Isolation|Read Your Writes|Monotonic Reads|ERR_KEY instead of ERR_DEP|Eventual Consistency"
     "|Write Retention|Durability|Availability"
 )
 
+_INSIDE = re.compile(
+    r"(?i)\bcrossed\b|\baccepted\b|\bcame from\b|\bstale\b|\bnot reached\b|\bit reached\b|\basked\b"
+    r"|(?<!between )\bservers?(?: \d+)? (?:had|has|held|holds|lost|is missing)\b(?! no value\.|, and never)"
+)
+"""Words for what servers and clients did, apart from two general rules that have them."""
+
 
 class Run:
     """What a program did on a script. Lines are numbered as in the script's file, and 0 is the exit."""
 
     def __init__(self, bugs: str, script: Path) -> None:
+        self.path = script
         lines = enumerate(script.read_text("utf-8").splitlines(), 1)
         self.script = {line: text for line, text in lines if text and not text.startswith("#")}
         numbers = [0, *self.script]
@@ -47,6 +57,11 @@ class Run:
         self.short = {line for line in self.script if len(self.printed[line]) < len(self.due[line])}
         self.late = {line for index, line in enumerate(self.owners) if 0 < line < max(self.owners[: index + 1])}
         self.misprinted = self.late | {line for line in numbers if self.printed[line] != self.due[line]}
+
+    @cached_property
+    def correct(self) -> Run:
+        """The run of a correct program on the same script."""
+        return Run("Store", self.path)
 
     @property
     def faulty(self) -> set[int]:
@@ -73,8 +88,12 @@ def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
     """Describe each statement that isn't true of the run."""
     for statement in dict.fromkeys(filter(lambda one: isinstance(one, str), statements)):
         yield from _false_claims(run, statement)
+        if inside := _INSIDE.search(re.sub(r"\b(?:Do|Does|Is|Are) [^.?]*\?", "", statement)):
+            yield f"claim about the inside: {inside[0]} in {statement}"
     for statement in statements:
         match statement:
+            case CorrectRun(text) if text:
+                yield from _false_claims(run.correct, text)
             case Output(lines) if not _are_same(lines, run.stdout):
                 yield "the output is not the program's"
             case Quote(line, answer, is_claimed=True) if not _are_same(answer, run.printed[line]):
@@ -143,7 +162,7 @@ def _got(run: Run, client: object, key: object, value: object, line: int) -> boo
     return run.script[line] == f"get {client} {key}" and _is_same(str(value), run.value(line, str(key)))
 
 
-def _had(run: Run, server: object, key: object, value: object, line: int) -> bool:
+def _showed(run: Run, line: int, key: object, value: object, server: object) -> bool:
     shown = run.value(line, str(key))
     is_quoted = shown is None if value is None else _is_same(str(value), shown)
     return run.script[line] == f"printStore {server}" and is_quoted
@@ -157,6 +176,61 @@ def _has_wrong(run: Run, lines: object) -> bool:
     return any(int(line) in run.wrong for line in re.findall(r"\d+", str(lines)))
 
 
+def _numbers(text: object) -> set[int]:
+    return {int(number) for number in re.findall(r"\d+", str(text or ""))}
+
+
+def _replay(run: Run, stop: int, is_skipped: Callable[[int, list[str]], bool]) -> Iterator[tuple[int, Store]]:
+    """Yield a correct store after each command before line *stop*. It gets only the changes of the network."""
+    store = Store(lambda _: None)
+    for line, text in run.script.items():
+        words = text.split()
+        if line < stop and words[0].endswith(("Server", "Client", "Connection")) and not is_skipped(line, words):
+            store.execute(*words)
+        if line < stop:
+            yield line, store
+
+
+def _had_only(run: Run, line: int, client: object, servers: object, cited: object) -> bool:
+    """Check a client's servers, and that they are the same without the changes of its links that aren't cited."""
+
+    def is_not_cited(number: int, words: list[str]) -> bool:
+        return words[0] != "joinServer" and number not in _numbers(cited) and not _is_restarted(run, number, line)
+
+    for is_skipped in (lambda *_: False, is_not_cited):
+        *_, (_, store) = _replay(run, line, is_skipped)
+        if {int(one) for one in store.running if (str(client), one) in store.links} != _numbers(servers):
+            return False
+    return run.script[line].split()[1] == str(client)
+
+
+def _is_restarted(run: Run, kill: int, stop: int) -> bool:
+    join = run.script[kill].replace("killServer", "joinServer")
+    return join != run.script[kill] and any(kill < line < stop and text == join for line, text in run.script.items())
+
+
+def _had_no_path(
+    run: Run, put: int, sources: object, without_clients: object, targets: object, cited: object, stop: int
+) -> bool:
+    """Flood the network from a put to the read, with only the cited breaks and kills."""
+
+    def is_not_cited(line: int, words: list[str]) -> bool:
+        return words[0] in ("breakConnection", "killServer") and line not in _numbers(cited)
+
+    reached = {*map(str, _numbers(sources))}
+    for line, store in _replay(run, stop, is_not_cited):
+        nodes = store.running if without_clients else {one for one, _ in store.links} - {*store.stores} | store.running
+        for _ in nodes if line >= put else ():
+            reached |= {other for one, other in store.links if one in reached and {one, other} <= nodes}
+    return reached.isdisjoint(map(str, _numbers(targets)))
+
+
+def _is_isolated(run: Run, key: object, value: object, *facts: Any) -> bool:
+    """The sentence needn't name the read, so it must hold for some wrong read of that value."""
+    reads = [line for line in run.wrong if line > facts[0] and _is_same(str(value), run.value(line, str(key)))]
+    return not reads or any(_had_no_path(run, *facts, line) for line in reads)
+
+
 def _is_a(name: str) -> Callable[[Run, int], bool]:
     return lambda run, line: run.script[line].startswith(name)
 
@@ -168,22 +242,36 @@ def _diagram_shows(run: Run, line: int, label: object) -> bool:
 
 _RERUN = r"With line (\d+) \([^)]*\) added as the last command, it "
 _NUMBERS = r"(\d+(?:(?:, | and | or line )\d+)*)"
+_LINKS = rf"client (\d+) (?:was connected only to|could reach only) servers? {_NUMBERS} \(lines? {_NUMBERS}\)"
 
 _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     # Citations
-    (r"(?<!utput )line (\d+) \((?!')([^)]*)\)", lambda run, line, text: _is_same(text, run.script.get(line))),
+    (r"(?<!utput )line (\d+) \((?!'|with the)([^)]*)\)", lambda run, line, text: _is_same(text, run.script.get(line))),
     (r"[Oo]utput line (\d+) \('(.*?)'\)", lambda run, number, text: _is_same(text, run.stdout[number - 1])),
     (
         r"[Cc]lient (\d+) wrote (\S+) = (\S+) in line (\d+)",
         lambda run, c, k, v, n: _is_same(f"put {c} {k} {v}", run.script[n]),
     ),
-    (r"(?:written|by client \d+) in line (\d+)", _is_a("put")),
-    (r"stabilize in line (\d+)", _is_a("stabilize")),
-    (r"broken in line (\d+)", _is_a("breakConnection")),
-    (r"(?:kill in |killed \()line (\d+)", _is_a("killServer")),
+    (
+        r"(\S+) = (\S+) was put in line (\d+), when client (\d+)",
+        lambda run, k, v, n, c: _is_same(f"put {c} {k} {v}", run.script[n]),
+    ),
+    (r"(?:was|later) put in line (\d+)", _is_a("put")),
+    (r"[Tt]he (stabilize|put|get|printStore) in line (\d+)", lambda run, name, n: run.script[n].startswith(name)),
+    (r"kill in line (\d+)", _is_a("killServer")),
     (r"during (\w+)[ \d]* in line (\d+)", lambda run, name, line: run.script[line].startswith(name)),
-    (r"after line (\d+) server", lambda run, line: line in run.script),
     (r'File "[^"]*", line \d+', lambda run: run.culprit is not None),
+    # Connections
+    (rf"[Ii]n line (\d+), (?:when )?{_LINKS}", _had_only),
+    (
+        rf"(\S+) = (\S+) was put in line (\d+), when [^(]* servers? {_NUMBERS} \([^)]*\), "
+        rf"and no link( between servers)? has led from there to servers? {_NUMBERS} since(?: \(lines? {_NUMBERS}\))?",
+        _is_isolated,
+    ),
+    (
+        rf"links made in lines? {_NUMBERS}",
+        lambda run, lines: all(run.script[n].startswith(("create", "joinServer")) for n in _numbers(lines)),
+    ),
     # The end of the run
     (r"killed by signal (\d+)", lambda run, number: run.status == -number),
     (r"exited with status (\d+)", lambda run, status: run.status == status),
@@ -215,7 +303,7 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
         lambda run, faults: run.wrong or (run.count_faults() == 1 and _lists_the_fault(run, faults)),
     ),
     (rf"answers to lines {_NUMBERS} can't \w+ be right", _has_wrong),
-    (rf"if the answers? to lines? {_NUMBERS} (?:is|are) right|lines? {_NUMBERS} (?:impl|showed)", lambda *_: True),
+    (rf"if the answers? to lines? {_NUMBERS} (?:is|are) right|lines? {_NUMBERS} impl", lambda *_: True),
     (rf"If the answer to line {_NUMBERS} is ignored, the whole output is correct", lambda run, _: not run.misprinted),
     (r"After the earlier answers, (.*?) would have been right in line (\d+)", _would_be_right),
     # Answers
@@ -225,8 +313,7 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
         lambda run, client, value, key, n: _got(run, client, key, value, n),
     ),
     (r"[Cc]lient (\d+) \w+ (\S+) = \S+ in line \d+, then (?:got|read the older|the older) (\S+) in line (\d+)", _got),
-    (r"[Ss]erver (\d+) had (\S+) = (\S+) in line (\d+)", _had),
-    (r"[Ss]erver (\d+) had no (\S+) in line (\d+)", lambda run, server, key, line: _had(run, server, key, None, line)),
+    (r"[Ll]ine (\d+) printed (?:no )?(\S+)(?: = (\S+))? for server (\d+)", _showed),
     (r"Line (\d+) printed (.*?) instead of", _printed),
     (r"The closest match for line (\d+) is", lambda run, line: line in run.script),
     (r"^line (\d+) shows (.*)", _diagram_shows),

@@ -25,7 +25,13 @@ class Output(NamedTuple):
     lines: list[str]
 
 
-type Statement = str | Quote | Output
+class CorrectRun(NamedTuple):
+    """Sentences that are said to be about a correct run, and not about the student's."""
+
+    text: str
+
+
+type Statement = str | Quote | Output | CorrectRun
 type Feedback = dict[str, list[Statement]]
 """By the name of the test."""
 
@@ -39,7 +45,9 @@ def _row(line: int, command: str, cells: dict[str, str]) -> Iterator[Statement]:
     (label,) = cells.keys() & {"yours", "got", "closest", "closest match"}
     yield f"line {line} ({command})"
     yield Quote(line, _lines(cells[label]), not label.startswith("closest"), is_blamed=True)
-    yield cells.get("why", "")
+    why, _, correct_run = cells.get("why", "").partition("in a correct run:")
+    yield why
+    yield CorrectRun(cells.get("in a correct run", correct_run))
 
 
 # -- pages --------------------------------------------------------------------------------------------------
@@ -133,6 +141,9 @@ def _read_details(text: str) -> Iterator[Statement]:
     for head, body in re.findall(r"(?m)^(\S.*)\n((?: .*\n)*)", text):
         if not body:
             yield head
+            continue
+        if head == "its output:":
+            yield Output(_lines(re.sub(r"(?m)^ +", "", body).strip().replace("\n…", "…")))
             continue
         line, command = re.fullmatch(r"line (\d+): (.*)", head).groups()
         cells = re.findall(r"(?m)^    (\w+(?: match)?) +(.*\n(?:     .*\n)*)", body)

@@ -11,18 +11,36 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice, product
 from pathlib import Path
 from random import Random
 
 import pytest
 from submissions import planted
 from support import forking
+from support.faulty_programs import explained
 from support.feedback_oracle import GUARANTEE, Run, blamed_lines, false_statements
-from support.feedback_readers import Feedback, read_gradescope, read_json, read_page, read_search, read_terminal
+from support.feedback_readers import (
+    Feedback,
+    Statement,
+    read_gradescope,
+    read_json,
+    read_page,
+    read_search,
+    read_terminal,
+)
 from support.grades import grade, hand_in
 from support.gradescope import gradescope
+from support.ready_made import named_lines
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import mark
+from tools.grading.judging.suite import read_suite
+from tools.grading.random_scripts import random_scripts
+from tools.grading.results import reporters
+from tools.grading.results.scoring import CaseResult, SubmissionResult
+from tools.grading.running.program import RunResult
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
 
@@ -62,7 +80,7 @@ BUGS = {
 }
 """By check. With --search, each check also gets the other's bugs, and `MORE_BUGS`."""
 
-MORE_BUGS = "CutsValues", "EchoesPuts+SilentErrors", "StaleReads+LogsBreaks", "SometimesSilent"
+MORE_BUGS = "KeepsFirstServer", "CutsValues", "EchoesPuts+SilentErrors", "StaleReads+LogsBreaks", "SometimesSilent"
 
 
 @pytest.fixture
@@ -123,6 +141,69 @@ def check_grade(suite: Path, programs: list[Path], *options: str) -> dict[str, d
 def assert_none(faults: Iterable[str]) -> None:
     if found := [*faults]:
         pytest.fail("\n".join([f"{len(found)} faults:", *found]), pytrace=False)
+
+
+def told(bugs: str, case: Case) -> list[Statement]:
+    """Run a program and its reruns in this process, and read the terminal's text about it."""
+
+    def program(prefix: Case) -> RunResult:
+        lines: list[str] = []
+        planted.combine(bugs)(lines.append).run([line.decode() for line in prefix.script])
+        return RunResult("".join(f"{line}\n" for line in lines).encode(), b"", "ended")
+
+    result = SubmissionResult("ann", (CaseResult(case, 1, (explained(case, program)[0],), 0),))
+    return read_terminal("".join(f"{line}\n" for line in reporters.text(result)))["ann"].get(case.name, [])
+
+
+MOVE = "joinServer 0, joinServer 1, breakConnection 0 1, joinClient 5 0, createConnection 5 1, breakConnection 5 0, "
+PAIRS = [
+    ("IgnoresPartitions", "KeepsFirstServer", MOVE + "put 5 x a, stabilize, printStore 0"),
+    ("IgnoresPartitions", "KeepsFirstServer", MOVE + "joinClient 6 0, put 5 x a, stabilize, get 6 x"),
+    ("DropsPutsOfGuests", "KeepsFirstServer", MOVE + "put 5 x a, printStore 1"),
+    ("DropsPutsOfGuests", "KeepsFirstServer", MOVE + "joinClient 6 1, put 5 x a, get 6 x"),
+    (
+        "OneHop",
+        "DropsPutsOfGuests",
+        MOVE + "joinServer 2, put 5 x a, stabilize, printStore 0",
+    ),
+]
+"""Two bugs, and a script on which they print the same."""
+
+
+@pytest.mark.parametrize("check", CHECKS)
+@pytest.mark.parametrize(
+    ("one", "other", "script"), [*PAIRS, ("GetAddsKey", "GetAddsKey", MOVE + "get 5 y, printStore 1")]
+)
+def test_one_output_of_two_bugs(tmp_path: Path, one: str, other: str, script: str, check: str) -> None:
+    """The feedback is true of both programs, and asks about both causes."""
+    suite = hand_in(
+        tmp_path / "suite", {"t.txt": f'#: check = "{check}"\n' + script.replace(", ", "\n") + "\nget 5 end"}
+    )
+    (case,) = read_suite(suite).cases
+    runs = {bugs: Run(bugs, suite / "t.txt") for bugs in (one, other)}
+    assert runs[one].stdout == runs[other].stdout != runs[one].correct.stdout
+    for bugs, run in runs.items():
+        statements = told(bugs, case)
+        assert_none(false_statements(run, statements))
+        assert re.search(rf"{run.store.cause}[^.]*\?", str(statements)), statements
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("client_cache", ["true", "false"])
+def test_cited_connections_suffice(tmp_path: Path, pytestconfig: pytest.Config, client_cache: str) -> None:
+    """On random scripts. The excerpt of a long one shows every line that is cited."""
+    scripts = islice(random_scripts(3), 1000 if pytestconfig.getoption("search") else 30)
+    files = {f"{at}.txt": b"\n".join(one.line for one in script).decode() for at, script in enumerate(scripts)}
+    files["tests.toml"] = f'[defaults]\ncheck = "guarantees"\nclient_cache = {client_cache}\n'
+    suite, leaks = hand_in(tmp_path / "suite", files), 0
+    for case, bugs in product(read_suite(suite).cases, ["IgnoresPartitions", "KeepsFirstServer"]):
+        run = Run(bugs, suite / f"{case.name}.txt")
+        result = mark(case, RunResult("\n".join(run.stdout).encode(), b"", "ended"))
+        for violation in result.violations:
+            assert_none(false_statements(run, [violation.message, violation.hint]))
+            assert not result.excerpt or named_lines(violation.message) <= dict(result.excerpt).keys()
+            leaks += "no link" in violation.message
+    assert leaks >= 5
 
 
 def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:

@@ -59,7 +59,7 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
     assert (one["name"], one["number"], one["score"], one["status"]) == ("one", "1", 1, "passed")
     assert (two["score"], two["max_score"], two["status"], two["tags"]) == (2, 4, "failed", ["gets"])
     assert two["visibility"] == "after_published"
-    assert "Server 0 had no value for the key: ERR_KEY." in two["output"]
+    assert "in a correct run:" in two["output"]
 
 
 @pytest.mark.long

@@ -1,12 +1,13 @@
 """Describing a finding as text: its headline, its explanation, and its script with the program's answers."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from base.system.display import printable
+from base.system.text import from_text
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.stdin_hint import STDIN_HINT, needs_stdin_hint
-from tools.grading.judging.excerpts import relevant_lines
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, relevant_lines
+from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.marking import NOTHING, summarize
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.verdict import check_run
@@ -26,13 +27,14 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     violation, (_, run, mark) = finding.violation, finding.trial
     frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.headline}{frequency}{location}"
-    message = printable(violation.message, 2000)
-    yield message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # The hint names the cause.
+    yield printable(violation.message, 2000)
+    if violation.hint and not run.port_taken:  # The run's own hint then names a cause that was seen.
+        yield violation.hint
     if run.hint not in violation.message:
         yield run.hint
     yield from (f"Also: {printable(summarize(other, run), 500)}" for other in mark.violations if other != violation)
     if finding.repetitions > 1 and not finding.reproduced:
-        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
+        yield "The script failed once but passed when it was repeated. Is there a race, or a wait that is too short?"
     yield from limits_of_reruns([mark])
     if finding.out_of_time:
         yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
@@ -41,10 +43,11 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
 
 
 def details(finding: Finding) -> Iterator[str]:
-    """Yield the script with the program's answers, and its raw output where that may help."""
+    """Yield the script with the program's answers, and the raw output unless those show it."""
     violation, (case, run, _) = finding.violation, finding.trial
     yield ""
-    yield from _script(finding)
+    answers = _answers(finding)
+    yield from _script(finding, answers)
     output, stderr = ParsedOutput(case, run.stdout), read_lines(run.stderr)
     if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
         yield from _excerpt("Its output:", output.raw, violation.output_line)
@@ -52,26 +55,34 @@ def details(finding: Finding) -> Iterator[str]:
         yield _EXPECTED_FORM
         if needs_stdin_hint(run):
             yield STDIN_HINT
+    elif not answers or output.noise:
+        yield from _excerpt("Its output:", output.raw, limit=MAX_SHORT_SCRIPT)
     if violation.kind in (Kind.FORMAT, Kind.CRASH, Kind.HANG) and len(stderr) > 1:  # The message quotes one line.
         yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
 
 
-def _script(finding: Finding) -> Iterator[str]:
+def _answers(finding: Finding) -> dict[int, list[bytes]]:
+    """Return the answers that can be quoted, by script line."""
+    case, run, mark = finding.trial
+    if mark.is_closest_match:
+        return {}
+    answers = {wrong.line: from_text(wrong.got or NOTHING).split(b"\n") for wrong in mark.differences}
+    if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds):
+        for line, answer in check_run(case, run).answers.items():
+            answers[line] = [b":".join(pair) for pair in answer.items()] or answers.get(line, [])
+    return answers
+
+
+def _script(finding: Finding, answers: Mapping[int, Sequence[bytes]]) -> Iterator[str]:
     """Yield the numbered script, or the relevant part of a long one, with the answers. Mark the lines at fault."""
-    violation, (case, run, mark) = finding.violation, finding.trial
-    answers, accused = {}, {}
-    if not mark.is_closest_match:
-        accused = {difference.line: difference.got or NOTHING for difference in mark.differences}
-        if {Kind.FORMAT, Kind.UNCLEAR}.isdisjoint(finding.trial.kinds):
-            answers = check_run(case, run).answers
+    violation, (case, run, _) = finding.violation, finding.trial
     finished = run.ending == "ended" and Kind.CRASH not in finding.trial.kinds
     relevant = set(relevant_lines(case, violation))
     shown = {number: line for number, line in zip(case.numbers, case.script, strict=True) if number in relevant}
     width = max((len(printable(line, _MAX_WIDTH)) for line in shown.values()), default=0)
     yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
     for number, line in shown.items():
-        printed = [b":".join(pair) for pair in answers.get(number, {}).items()] or accused.get(number, "").splitlines()
-        answer = "  ".join(map(printable, printed))
+        answer = "  ".join(map(printable, answers.get(number, ())))
         if not answer and number in answers and finished:
             answer = "(empty)"
         elif len(line) > _MAX_WIDTH:
@@ -82,16 +93,16 @@ def _script(finding: Finding) -> Iterator[str]:
         yield f"      ({len(shown)} of the script's {len(case.script):,} lines are shown)"
 
 
-def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:
+def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0, limit: int = _MAX_RAW_LINES) -> Iterator[str]:
     """Yield the first lines of an output, or those up to the *marked* one, which counts from 1."""
     if not lines:
         return
     yield ""
     yield title
-    start = max(0, marked - _MAX_RAW_LINES)
+    start = max(0, marked - limit)
     if start:
         yield "      ..."
-    for number, line in enumerate(lines[start : start + _MAX_RAW_LINES], start + 1):
+    for number, line in enumerate(lines[start : start + limit], start + 1):
         yield f"{'>' if number == marked else ' '}     {printable(line, 100)}"
-    if start + _MAX_RAW_LINES < len(lines):
+    if start + limit < len(lines):
         yield "      ..."

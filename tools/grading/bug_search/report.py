@@ -12,13 +12,15 @@ from base.system.stop_signals import deferred_signals
 from control.console.output import terminal
 from tools.grading.bug_search.descriptions import describe, details
 from tools.grading.bug_search.finding import Finding
-from tools.grading.bug_search.saving import has_own_page, note_pass, page_of, save, save_run
+from tools.grading.bug_search.saving import has_own_page, mark_as_outdated, page_of, save, save_run
 from tools.grading.judging.marking import summarize
 
 Source = Literal["trivial script", "test", "random script", "script"]
 """Where a script comes from, as the summary calls it. A plain "script" is one that is replayed."""
 
 _BAR_WIDTH = 20
+
+_KEPT = "The rest of this page describes a failure in an earlier run."
 
 
 class SearchReport:
@@ -35,8 +37,8 @@ class SearchReport:
         self._has_others = False
         self._with_page: set[str] = set()  # the scripts whose pages this search has written
 
-    def add_failure(self, finding: Finding, source: Source) -> None:
-        """Count and print a failed script, and save it under its name. Of a replayed one, only update the page."""
+    def add_failure(self, finding: Finding, source: Source) -> Finding:
+        """Count, print and save a failed script, and return it with its path. Of a replayed one, update the page."""
         name = finding.trial.case.name
         with deferred_signals():
             self.failures[source] += 1
@@ -50,9 +52,10 @@ class SearchReport:
             else:
                 self._first = finding
                 _print(*describe(finding, f" in {printable(name, 500)}{_saved_as(finding)}"), *details(finding))
+        return finding
 
-    def add_shrunk(self, finding: Finding, is_first: bool) -> None:
-        """Save and print the result of shrinking. *is_first* means that it came from the first failure."""
+    def add_shrunk(self, finding: Finding, is_first: bool) -> Finding:
+        """Save and print the result of shrinking, and return it with its path. *is_first*: of the first failure."""
         with deferred_signals():
             finding = self._save(finding, " after shrinking")
             if is_first and self._first:
@@ -62,12 +65,21 @@ class SearchReport:
                 self._first = finding
             else:
                 self._list(finding, f"{finding.path or finding.trial.case.name} (after shrinking)")
+        return finding
 
     def add_pass(self, script: Path) -> None:
         """Update the page of a replayed script that has passed."""
         with deferred_signals(), self._noting_errors(script.parent):
             if has_own_page(script, self._folder):
-                note_pass(script)
+                mark_as_outdated(script, "Passed in the latest replay", _KEPT)
+
+    def finish_search(self) -> None:
+        """Say on the pages that earlier runs have left in the folder that they aren't about this search."""
+        title = "Not from the latest search" if self.failures else "The latest search found no failure"
+        for script in sorted(self._folder.glob("*.txt")):
+            with deferred_signals(), self._noting_errors(self._folder):
+                if str(script) not in self._with_page and has_own_page(script, self._folder):
+                    mark_as_outdated(script, title, f"{_KEPT} Replay the script to see whether it still fails.")
 
     def summary(self, seed: int) -> Iterator[str]:
         """Yield how many scripts have failed, and the page and the replay command of the first one."""

@@ -10,7 +10,7 @@ from tools.grading.execution.reruns import Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import NOTHING, Alignment, Mark, check_guarantees, compare_output
+from tools.grading.judging.marking import NOTHING, Mark, check_guarantees, compare_output
 from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import GraderError, failure_of_run
@@ -53,12 +53,13 @@ def evaluate(case: Case, run: RunResult) -> Trial:
 def _unexpected_output(mark: Mark) -> RunViolation:
     """Describe the first difference from the correct outputs as a violation."""
     if not mark.differences:
-        return RunViolation(Kind.UNEXPECTED, 0, " ".join(mark.notes))
+        return RunViolation(Kind.UNEXPECTED, 0, "".join(mark.notes[:1])).with_details(*mark.notes[1:])
     wrong = mark.differences[0]
     answers = wrong.got or NOTHING, *wrong.expected_texts
     got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in answers)
     subject = f"The closest match for line {wrong.line} is" if mark.is_closest_match else f"Line {wrong.line} printed"
-    return RunViolation(Kind.UNEXPECTED, wrong.line, f"{subject} {got} instead of {' or '.join(expected)}.")
+    violation = RunViolation(Kind.UNEXPECTED, wrong.line, f"{subject} {got} instead of {' or '.join(expected)}.")
+    return violation.with_details(*wrong.why)
 
 
 class TrialRunner:
@@ -73,7 +74,6 @@ class TrialRunner:
         self._workers = workers
         self._slowest = 0.0  # the longest run that did not time out, in seconds
         self._hangs = False
-        self._is_misaligned = False  # whether a failure so far has had missing or extra answers
 
     def run(self, cases: Sequence[Case]) -> Iterator[Trial]:
         """Run cases in parallel, and yield each trial when it ends. Nothing else may run until the last one.
@@ -90,18 +90,17 @@ class TrialRunner:
         for trial in late:
             yield trial if self._hangs else self._repeat_with_more_time(trial)
 
-    def explain(self, trial: Trial, seconds: float) -> Trial:
+    def explain(self, trial: Trial, seconds: float, misaligned_script: str) -> Trial:
         """Return a failed trial with what reruns on the start of its script have found within this time.
 
-        Once a trial has had missing or extra answers, unconfirmed findings are withdrawn from all that follow.
+        If a *misaligned_script* has had missing or extra answers, an unconfirmed finding is withdrawn.
         """
         result = CaseResult(trial.case, 1, (trial.mark,), 0, failed_runs={trial.mark: trial.run})
         reruns = Reruns(self._program, [result], Limits(), seconds)
         reruns.run(self._workers)
         mark = reruns.results()[0].shown
-        self._is_misaligned |= mark.alignment is Alignment.MISALIGNED
-        if self._is_misaligned:
-            mark = withdraw_if_unconfirmed(mark)
+        if misaligned_script:
+            mark = withdraw_if_unconfirmed(mark, printable(misaligned_script, 200))
         if Kind.UNEXPECTED in trial.kinds and mark.differences:  # Its answer may now be only the closest match.
             mark = mark._replace(violations=(_unexpected_output(mark),))
         return trial._replace(mark=mark)
@@ -129,7 +128,7 @@ class TrialRunner:
                 raise GraderError(failure)
             if _CMAKE_ERROR.search(run.full_stderr):
                 raise GraderError(
-                    "CMake failed while the program was starting, so an old binary may have run. "
+                    "CMake reported an error while the program was starting, so an old binary may have run. "
                     "Give the build as --build, which can use the network, and shows its errors"
                 )
             if run.ending == "ended":

@@ -9,11 +9,9 @@ from pathlib import Path
 from control.output_paths import can_write, check_outputs
 from control.own_outputs import LEDGER, users_files, write_own
 from tools.grading.bug_search.finding import Finding
-from tools.grading.results.feedback import failure_page
+from tools.grading.results.feedback import failure_page, outdated_page
 
 _SUFFIXES = (".out", ".txt", ".stdout.log", ".stderr.log", ".html")
-
-_PASSED = b"<p><strong>The latest replay of this script passed. This page describes an earlier run.</strong></p>"
 
 
 def check_folder(folder: Path) -> None:
@@ -51,14 +49,13 @@ def save_run(finding: Finding, location: str, replay_command: str) -> None:
     write_own(page_of(script), page.encode())
 
 
-def note_pass(script: Path) -> None:
-    """Say on a saved script's page that a replay has passed. Raises OSError.
+def mark_as_outdated(script: Path, title: str, remark: str) -> None:
+    """Give a saved script's page a new title, and a remark below it. Raises OSError.
 
     The rest of the page stays, because the failure may be a race that is hard to repeat.
     """
-    page = page_of(script).read_bytes()
-    if _PASSED not in page:
-        write_own(page_of(script), page.replace(b"<h1>", _PASSED + b"\n<h1>", 1))
+    page = page_of(script)
+    write_own(page, outdated_page(page.read_text("utf-8"), title, remark).encode())
 
 
 def page_of(script: Path) -> Path:

@@ -26,6 +26,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import describe_ending, notes_of_stderr, shows_failure
 from tools.grading.judging.expected import ExpectationError
 from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.marking import Alignment
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
@@ -73,6 +74,7 @@ class BugSearch:
         self._kinds: set[Kind] = set()  # of all failures so far
         self._to_shrink: list[Finding] = []
         self._reformatted: list[Trial] = []  # the runs from which the runner's pattern was derived
+        self._misaligned_script = ""  # the first that has had missing or extra answers
 
     def run_trivial_script(self) -> bool:
         """Return whether the program works well enough to be tested. Raises CannotRunError."""
@@ -154,16 +156,18 @@ class BugSearch:
     def _with_header(self, finding: Finding) -> Finding:
         return with_header(finding, self._tests, self._settings)
 
-    def _explain(self, finding: Finding, report: Callable[[Finding], None]) -> None:
+    def _explain(self, finding: Finding, report: Callable[[Finding], Finding]) -> None:
         """Report a finding with what its reruns show, which may be another kind, or after a signal without that."""
         started = time.monotonic()
         try:
-            trial = self._runner.explain(finding.trial, self._rerun_seconds)
+            trial = self._runner.explain(finding.trial, self._rerun_seconds, self._misaligned_script)
             kind = finding.kind if finding.kind in trial.kinds else trial.kinds[0]
             finding = finding._replace(trial=trial, kind=kind)
             self._rerun_seconds -= time.monotonic() - started
         finally:
-            report(finding)
+            finding = report(finding)
+        if finding.trial.mark.alignment is Alignment.MISALIGNED and not self._misaligned_script:
+            self._misaligned_script = finding.path or finding.trial.case.name
 
     def _check_start(self, trial: Trial, is_trivial: bool = False) -> None:
         """Raise CannotRunError if a run failed without any answer, and the script is not the cause.

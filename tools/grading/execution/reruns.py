@@ -7,6 +7,7 @@ is rerun, and all reruns of a submission share one time limit. judging/prefixes.
 from collections.abc import Generator, Hashable, Sequence
 from dataclasses import replace
 
+from base.system.display import printable
 from tools.grading.execution.inputs import input_of
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.marking import Alignment, Mark, RerunLimit
@@ -96,12 +97,27 @@ class Reruns:
 
 def withdraw_if_misaligned(tests: Sequence[CaseResult]) -> list[CaseResult]:
     """Withdraw a submission's unconfirmed findings, if one of its visible tests has missing or extra answers."""
-    is_misaligned = any(
-        mark.alignment is Alignment.MISALIGNED for test in tests if not test.is_hidden for mark in test.marks
-    )
-    if not is_misaligned:
+    misaligned = [test for test in tests if not test.is_hidden and any(map(_is_misaligned, test.marks))]
+    if not misaligned:
         return [*tests]
-    return [replace(test, marks=tuple(map(withdraw_if_unconfirmed, test.marks))) for test in tests]
+    results = []
+    for test in tests:
+        cause = _name_first(misaligned, beside=test)
+        results.append(replace(test, marks=tuple(withdraw_if_unconfirmed(mark, cause) for mark in test.marks)))
+    return results
+
+
+def _is_misaligned(mark: Mark) -> bool:
+    return mark.alignment is Alignment.MISALIGNED
+
+
+def _name_first(tests: Sequence[CaseResult], beside: CaseResult) -> str:
+    """Name the first of some tests that a student can see whenever they can see another."""
+    shown = [test for test in tests if test.case.settings.visibility in ("visible", beside.case.settings.visibility)]
+    first = min(shown, key=lambda test: test.number, default=None)
+    if first is None:
+        return "a test that may not be shown yet"
+    return "another run of this test" if first is beside else f"the test {printable(first.case.name, 200)}"
 
 
 def _kind_of_failure(mark: Mark, run: RunResult) -> Hashable:

@@ -70,8 +70,16 @@ _ENDINGS = {
     "total memory": "Its processes together exceeded the memory limit and were killed.",
     "disk": "Its files exceeded the disk limit, so it was killed.",
     "threads": "It exceeded the thread limit and was killed.",
-    "lost": "It killed the worker process that supervised it.",
+    "lost": (
+        "The worker process that supervised it was killed. Does the program send a signal to its parent or to all "
+        "processes, or did the machine run out of memory?"
+    ),
 }
+
+_PORT_HINT = (
+    "Does a server restart on its port without setting SO_REUSEADDR before bind, or before the old one has exited, "
+    "or do two processes use one port?"
+)
 
 _MAX_LINE_LENGTH = 200
 _MAX_SCANNED_LENGTH = 2_000
@@ -117,14 +125,14 @@ def _leftover_note(count: int) -> str:
 
 
 def notes_of_stderr(result: RunResult) -> list[str]:
-    """Name a likely cause, and quote the first error on stderr and the last, if they differ."""
+    """Give any hints, and quote the first error on stderr and the last, if they differ."""
     lines, errors = _find_errors(result.stderr_head[:_MAX_SCANNED_BYTES] + result.stderr)
     first = _quote(lines, errors, 0) if errors else []
     has_fatal_error = errors and not _is_only_logged(lines, errors[-1])
     last = _quote(lines, errors, len(errors) - 1) if has_fatal_error else _last_line(lines)
     notes = [result.hint] if result.hint else []
     if _PORT_IN_USE.search(" ".join(first + last)) and not result.port_taken:
-        notes.append("A server that restarts on the same port must set SO_REUSEADDR before it calls bind.")
+        notes.append(_PORT_HINT)
     if first and first[0] != last[0]:
         notes.append(f"First error on stderr: {'; '.join(first).removesuffix('.')}.")
     return [*notes, f"End of stderr: {'; '.join(last)}"] if last else notes

@@ -45,12 +45,13 @@ from tools.grading.judging.write_order import bits
 MAX_SCENARIOS = 200_000
 """The limit for all keys of a script together. Reaching it takes a few seconds."""
 
-GUARANTEES_ADVICE = ', or set `check = "guarantees"`'
-"""Ends the message about that limit. Callers that override the setting replace it."""
-
 
 class ExpectationError(ValueError):
     """The correct outputs of a script can't be determined, or an expected output doesn't match it."""
+
+
+class TooManyOutputsError(ExpectationError):
+    """A script can print too many different outputs to list them."""
 
 
 def allowed_by_output(case: Case, output: bytes) -> Allowed:
@@ -353,9 +354,9 @@ class _KeyTracker:
         """
         self.budget -= 1
         if self.budget < 0:
-            raise ExpectationError(
+            raise TooManyOutputsError(
                 "it can print too many different outputs, depending on how gossip runs and which of several concurrent "
-                f"puts wins; add a stabilize between its puts and gets{GUARANTEES_ADVICE}"
+                "puts wins; add a stabilize between its puts and gets"
             )
         stores = dict(stores)
         for partition in self._partitions:

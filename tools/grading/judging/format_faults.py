@@ -5,7 +5,8 @@ from collections.abc import Sequence
 
 from base.system.display import printable
 from tools.grading.judging.case import Case, Line
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind, RunViolation
+from tools.grading.judging.findings import hint_for_unknown_value
+from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 
@@ -15,11 +16,9 @@ _MAX_EXAMINED_LINES = 200
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
 
-_NO_VALUE = re.compile(
-    rb"(?i)none|null|nil|undefined|nothing|empty|unset|no(such)?(key|value)"
-    rb"|(key)?(err.*|notfound|missing|absent|unknown)(key)?"
+_UNKNOWN_KEY_HINT = (
+    "Is that a log line? Does the program alter its keys? Is a server or a data file left over from an earlier run?"
 )
-"""What programs print by mistake instead of ERR_KEY."""
 
 
 def name_line(case: Case, line: int) -> str:
@@ -32,10 +31,11 @@ def describe_noise(case: Case, output: ParsedOutput, noise: Sequence[bytes]) -> 
     text = next((line for line in noise[:_MAX_EXAMINED_LINES] if resemble_answers(case, [line])), noise[0])
     index = output.raw.index(text)
     message = f"It printed a line that is not an answer: {output.name_line(index)}."
+    fault = RunViolation(Kind.FORMAT, 0, message, output_line=index + 1)
     entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", text)
     if entry and entry[1].lower() not in map(bytes.lower, case.keys):
-        message += f" The script has no key {printable(entry[1])}; {UNKNOWN_DATA_HINT}"
-    return RunViolation(Kind.FORMAT, 0, message, output_line=index + 1)
+        return fault.with_details(f"The script has no key {printable(entry[1])}.")._replace(hint=_UNKNOWN_KEY_HINT)
+    return fault
 
 
 def describe_unknown_value(case: Case, output: ParsedOutput, pairs: Sequence[Line]) -> RunViolation | None:
@@ -44,9 +44,12 @@ def describe_unknown_value(case: Case, output: ParsedOutput, pairs: Sequence[Lin
         if value in case.values:
             continue
         reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
+        if not value:
+            reason = "the key has no value"
         commands = case.commands.values() if len(value) > _SHOWN_LENGTH else ()
         if longer := [command.value for command in commands if command.value.startswith(value)]:
             reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
-        ending = f"; {UNKNOWN_DATA_HINT}" if value.isalnum() and not (longer or _NO_VALUE.fullmatch(value)) else "."
-        return RunViolation(Kind.FORMAT, 0, f"In {output.name_line(index)}, {reason}{ending}", output_line=index + 1)
+        message = f"In {output.name_line(index)}, {reason}."
+        hint = "" if longer else hint_for_unknown_value(value)
+        return RunViolation(Kind.FORMAT, 0, message, output_line=index + 1, hint=hint)
     return None

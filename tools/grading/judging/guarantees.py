@@ -9,25 +9,21 @@ Instead of searching for them, it keeps what is certain: bounds on where each wr
 order that sessions and answers have revealed (`WriteOrder`). An answer that contradicts this knowledge is a violation;
 any other answer adds to it. This needs only set operations and reachability, so it takes polynomial time. The price is
 that it misses violations that only a case analysis would show. docs/testing.md lists the rules and the blind spots.
+
+The checker returns only facts. findings.py words them.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Set
 from enum import Enum
 from typing import NamedTuple, assert_never
 
 from base.formats.commands import Command, CommandName
-from base.formats.omissions import abridged
-from base.system.display import capital, listed, printable
 from tools.grading.judging.case import ERRORS
 from tools.grading.judging.spread import Agreement, Spread, union
 from tools.grading.judging.write_order import WriteOrder, bits
 
 ERR_KEY, ERR_DEP = ERRORS
-
-UNKNOWN_DATA_HINT = "did the program alter what was put, or is a server or a data file left over from an earlier run?"
-
-_MAX_CITED = 8
 
 
 class Kind(Enum):
@@ -86,6 +82,10 @@ class RunViolation(NamedTuple):
         """The script lines whose answers are, or may be, wrong or missing."""
         return tuple(sorted({self.line, *self.lines} - {0}))
 
+    def with_details(self, *sentences: str) -> RunViolation:
+        """Add sentences to the message, which a list of failures leaves out."""
+        return self._replace(message=" ".join([self.message, *sentences]), gist=self.gist or self.message)
+
 
 class Access(NamedTuple):
     """One key and its value, as written by a put or shown by a get or printStore."""
@@ -97,15 +97,37 @@ class Access(NamedTuple):
     value: bytes
     """ERR_KEY if a store doesn't have the key."""
 
-    def __str__(self) -> str:
-        key, value = printable(self.key), printable(self.value)
-        if self.command == "printStore":
-            action = f"server {self.node} had " + (f"no {key}" if self.value == ERR_KEY else f"{key} = {value}")
-        elif self.value in ERRORS:
-            action = f"client {self.node} got {value} for {key}"
-        else:
-            action = f"client {self.node} {'wrote' if self.command == 'put' else 'read'} {key} = {value}"
-        return f"{action} in line {self.line}"
+
+class Supersession(NamedTuple):
+    """The proof that a write supersedes one by another client."""
+
+    winner: Access
+    lines: frozenset[int]
+    """The puts and answers that establish the order."""
+    predecessor: Access | None
+    """If that is the whole proof: the read of the older write by the winner's client."""
+
+
+class Breach(NamedTuple):
+    """A read that no correct implementation gives, with the facts that show it."""
+
+    kind: Kind
+    read: Access
+    other: Access | None = None
+    """The put or the earlier answer that the read is in conflict with."""
+    servers: Set[int] = frozenset()
+    """The servers that may have answered, unless they don't matter."""
+    since: int = 0
+    """The line since which those servers must have a write, or must agree."""
+    killed: int = 0
+    """The line of the kill that a write had to survive."""
+    supersession: Supersession | None = None
+    clients_carry: bool = False
+    """Whether an isolated write could have travelled through a client."""
+    is_cached: bool = False
+    """Whether a client cache would explain an isolated write."""
+    alternatives: tuple[Breach, ...] = ()
+    """The breaches for the other puts of the same value."""
 
 
 class GuaranteeChecker:
@@ -123,7 +145,6 @@ class GuaranteeChecker:
         self._predecessors: dict[int, Access] = {}  # by write: what its client had last seen of the key
         self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
         self._writes_of: dict[tuple[bytes, bytes], tuple[int, ...]] = {}  # by key and value
-        self._values: set[bytes] = set()  # of all keys
         self._sessions: dict[tuple[int, bytes], tuple[int, Access]] = {}  # a client's latest write or read of a key
         self._cached: dict[tuple[int, bytes], bytes | None] = {}  # by client and key; None if it could be any value
         self._dependencies: defaultdict[int, int] = defaultdict(int)  # what each client may require of a server
@@ -142,10 +163,10 @@ class GuaranteeChecker:
             key for key, puts in self._writes_to.items() if puts & certain and (key, ERR_KEY) not in self._writes_of
         }
 
-    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> dict[bytes, RunViolation]:
-        """Return the violations in the answer to a get or printStore, by key."""
+    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> dict[bytes, Breach]:
+        """Return the breaches in the answer to a get or printStore, by key."""
         reads = self._reads(line, command, answer)
-        return {read.key: violation for read in reads if (violation := self.check_read(read))}
+        return {read.key: breach for read in reads if (breach := self.check_read(read))}
 
     def is_wrong(self, line: int, command: Command, key: bytes, value: bytes) -> bool:
         """Check one line of an answer. The result doesn't depend on the other lines."""
@@ -203,7 +224,6 @@ class GuaranteeChecker:
     def _put(self, put: Access) -> None:
         write = self._order.add()
         self._puts.append(put)
-        self._values.add(put.value)
         self._writes_to[put.key] |= 1 << write
         self._writes_of[put.key, put.value] = (*self._writes_of.get((put.key, put.value), ()), write)
         self._spread.put(put.line, put.node, write)
@@ -247,79 +267,65 @@ class GuaranteeChecker:
 
     # -- the rules -----------------------------------------------------------------------------------------
 
-    def check_read(self, read: Access) -> RunViolation | None:
-        """Return the violation in one key of an answer, if there is one."""
+    def check_read(self, read: Access) -> Breach | None:
+        """Return the breach in one key of an answer, if there is one."""
         writes = self._writes_of.get((read.key, read.value))
         if read.value in ERRORS:
             if writes:  # the script put this very text, so it may be a value
                 return None
             return self._check_refusal(read) if read.value == ERR_DEP else self._rule_out(read, None)
         if not writes:
-            sentence = capital(f"{read}, but no earlier put wrote that value to that key")
-            ending = "." if read.value in self._values else f"; {UNKNOWN_DATA_HINT}"
-            return RunViolation(Kind.VALIDITY, read.line, sentence + ending)
-        violations = [violation for write in reversed(writes) if (violation := self._rule_out(read, write))]
-        if len(violations) < len(writes):
+            return Breach(Kind.VALIDITY, read)
+        breaches = [breach for write in reversed(writes) if (breach := self._rule_out(read, write))]
+        if len(breaches) < len(writes):
             return None
         # If some put of this value was within reach, nothing needs to have leaked.
-        violation = min(violations, key=lambda violation: violation.kind is Kind.ISOLATION)
-        return violation._replace(
-            evidence=tuple(sorted({line for one in violations for line in one.evidence})),
-            is_conditional=any(one.is_conditional for one in violations),
-        )
+        first, *others = sorted(breaches, key=lambda breach: breach.kind is Kind.ISOLATION)
+        return first._replace(alternatives=tuple(others))
 
-    def _check_refusal(self, read: Access) -> RunViolation | None:
+    def _check_refusal(self, read: Access) -> Breach | None:
         if self._may_refuse(read):
             return None
         servers, dependencies = self._servers(read), self._dependencies[read.node]
         if not dependencies:
-            return _violation(Kind.AVAILABILITY, read, f"{read}, although it had not written or read any value")
+            return Breach(Kind.AVAILABILITY, read)
         since = max(self._spread.certain_since(servers, write) for write in bits(dependencies))
-        reason = f"after line {since} {_name(servers)} must have every write that the client could depend on"
-        return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}", since)
+        return Breach(Kind.AVAILABILITY, read, servers=servers, since=since)
 
-    def _rule_out(self, read: Access, write: int | None) -> RunViolation | None:
+    def _rule_out(self, read: Access, write: int | None) -> Breach | None:
         """Return the reason why a read can't have returned this write (None for no value), if there is one."""
         newer = self._writes_to[read.key] if write is None else self._order.newer_than(write)
-        violation = self._check_session(read, write, newer)
-        if violation or self._may_be_cached(read):
-            return violation
+        breach = self._check_session(read, write, newer)
+        if breach or self._may_be_cached(read):
+            return breach
         return self._check_reach(read, write) or self._check_agreement(read) or self._check_stored(read, write, newer)
 
-    def _check_session(self, read: Access, write: int | None, newer: int) -> RunViolation | None:
+    def _check_session(self, read: Access, write: int | None, newer: int) -> Breach | None:
         if (read.node, read.key) not in self._sessions:
             return None
         latest, earlier = self._sessions[read.node, read.key]
         if not newer >> latest & 1:
             return None
         if write is None and not (self._check_agreement(read) or self._check_stored(read, None, newer)):
-            advice = "The client depends on a write that its server is missing, so print ERR_DEP here"
-            sentence = f"{earlier}, then got ERR_KEY in line {read.line}. {advice}"
-            return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence, earlier.line)
-        kind, verb = (Kind.READ_YOUR_WRITES, "read ") if earlier.command == "put" else (Kind.MONOTONIC_READS, "")
-        result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
-        sentence = f"{earlier}, then {result} in line {read.line}"
-        return self._out_of_order(kind, read, sentence, write, latest, earlier.line)
+            return None if self._allow_err_key else Breach(Kind.MISSING_ERR_DEP, read, earlier)
+        kind = Kind.READ_YOUR_WRITES if earlier.command == "put" else Kind.MONOTONIC_READS
+        return Breach(kind, read, earlier, supersession=self._supersession(write, latest))
 
-    def _check_reach(self, read: Access, write: int | None) -> RunViolation | None:
+    def _check_reach(self, read: Access, write: int | None) -> Breach | None:
         servers = self._servers(read)
         if write is None or union(self._spread.may, servers) >> write & 1:
             return None
-        line = self._spread.separating_break(servers, write)
-        reason = f"crossed the link that was broken in line {line}" if line else f"had no path to {_name(servers)}"
-        if self._cached.get((read.node, read.key)) == read.value:
-            reason += ", or came from a client cache, which is not allowed here"
-        origin = f"that value, written in line {self._puts[write].line},"
-        return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}", self._puts[write].line, line or 0)
+        is_cached = self._cached.get((read.node, read.key)) == read.value
+        put = self._puts[write]
+        return Breach(Kind.ISOLATION, read, put, servers, clients_carry=self._client_cache, is_cached=is_cached)
 
-    def _check_agreement(self, read: Access) -> RunViolation | None:
+    def _check_agreement(self, read: Access) -> Breach | None:
         agreement = self._agreement(read)
         if agreement is None or (first := self._agreed.get((agreement, read.key), read)).value == read.value:
             return None
-        sentence = f"after the stabilize in line {agreement.line}, {first}, but {read}"
-        return _violation(Kind.CONVERGENCE, read, sentence, agreement.line)._replace(contradicts=first.line)
+        return Breach(Kind.CONVERGENCE, read, first, self._servers(read), agreement.line)
 
-    def _check_stored(self, read: Access, write: int | None, newer: int) -> RunViolation | None:
+    def _check_stored(self, read: Access, write: int | None, newer: int) -> Breach | None:
         servers = self._servers(read)
         missing = self._spread.certain(servers) & newer
         if not missing:
@@ -327,41 +333,16 @@ class GuaranteeChecker:
         lost = missing.bit_length() - 1
         since = self._spread.certain_since(servers, lost)
         killed = min(self._spread.killed_in.get(server, 0) for server in servers)
-        put = self._puts[lost]
-        value = f"{'' if write is None else 'the newer '}{printable(put.value)} (written in line {put.line})"
-        if killed > since:
-            kind, reason = Kind.DURABILITY, f"{_name(servers)} had {value} before the kill in line {killed}"
-        elif since in self._stabilize_lines:
-            kind, reason = Kind.CONVERGENCE, f"the stabilize in line {since} had to bring {value} to {_name(servers)}"
-        elif since == put.line:
-            kind, reason = Kind.RETENTION, f"{_name(servers)} had accepted {value}"
-        else:
-            kind, reason = Kind.RETENTION, f"line {since} showed that {_name(servers)} had {value}"
-        return self._out_of_order(kind, read, f"{read}, but {reason}", write, lost, put.line, max(since, killed))
+        kind = Kind.CONVERGENCE if since in self._stabilize_lines else Kind.RETENTION
+        breach = Breach(kind, read, self._puts[lost], servers, since, supersession=self._supersession(write, lost))
+        return breach._replace(kind=Kind.DURABILITY, killed=killed) if killed > since else breach
 
-    def _out_of_order(
-        self, kind: Kind, read: Access, sentence: str, older: int | None, newer: int, *cited: int
-    ) -> RunViolation:
-        """Report a read of a superseded write. Only earlier answers can order the writes of different clients."""
+    def _supersession(self, older: int | None, newer: int) -> Supersession | None:
+        """Prove the order of two writes, unless one client made both. Only earlier answers can order the others."""
         if older is None or self._puts[older].node == self._puts[newer].node:
-            return _violation(kind, read, sentence, *cited)
-        winner, loser = (printable(self._puts[write].value) for write in (newer, older))
+            return None
         chain = self._order.chain(older, newer)
-        steps = {line for line, _ in chain}
-        steps |= {self._predecessors[write].line for line, write in chain if line == self._puts[write].line}
-        if chain == [(self._puts[newer].line, newer)]:
-            reason = f"{self._predecessors[newer]} before writing {winner}"
-        elif len(steps) == 1:
-            reason = f"line {min(steps)} implies that {winner} supersedes {loser}"
-        else:
-            lines = listed(abridged([*map(str, sorted(steps))], _MAX_CITED, mark="{}"))
-            reason = f"lines {lines} imply that {winner} supersedes {loser}"
-        return _violation(kind, read, f"{sentence}; {reason}", *cited, *steps)._replace(is_conditional=True)
-
-
-def _violation(kind: Kind, read: Access, sentence: str, *cited: int) -> RunViolation:
-    return RunViolation(kind, read.line, f"{capital(sentence)}.", evidence=tuple(sorted({*cited} - {0})))
-
-
-def _name(servers: set[int]) -> str:
-    return f"server{'s' if len(servers) > 1 else ''} {listed(map(str, sorted(servers)))}"
+        lines = {line for line, _ in chain}
+        lines |= {self._predecessors[write].line for line, write in chain if line == self._puts[write].line}
+        predecessor = self._predecessors[newer] if chain == [(self._puts[newer].line, newer)] else None
+        return Supersession(self._puts[newer], frozenset(lines), predecessor)

@@ -1,15 +1,11 @@
 """Marking one run: how much of its output is correct, and what is wrong with the rest."""
 
-import re
-import unicodedata
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from enum import Enum, IntEnum, auto
 from itertools import islice, pairwise
 from typing import NamedTuple
 
-from base.formats.omissions import first_difference
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
@@ -21,7 +17,7 @@ from tools.grading.judging.crashes import (
     has_crashed,
     notes_of_stderr,
 )
-from tools.grading.judging.diagnosis import describe_extra_lines
+from tools.grading.judging.diagnosis import Diagnosis, describe_extra_lines, describe_invisible_difference
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
 from tools.grading.judging.guarantees import Kind, RunViolation
@@ -43,9 +39,6 @@ from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
-
-RERUN = "It was run again on the start of the script. "
-"""The start of each message about a rerun."""
 
 ALL_CORRECT = "All answers are correct. The test earns no points only because of the following."
 """The first note of a mark with a `sole_fault`."""
@@ -181,17 +174,14 @@ def mark(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = No
     """
     advice = [run.hint] if run.hint else []
     hinted, run = run, run._replace(hint="")
-    check = check_guarantees if case.settings.check == "guarantees" else compare_output
-    result = compare_output(case, run, explain) if check is compare_output else check(case, run)
+    checks_outputs = case.settings.check == "outputs"
+    result = compare_output(case, run, explain) if checks_outputs else check_guarantees(case, run)
     if result.correct:
         return result._replace(forked=run.forked)
     notes = [*result.notes]
     if result.sole_fault:
         notes.insert(0, ALL_CORRECT)
-    others: Iterable[Case] = map(case.with_pattern, candidate_patterns([(case, run.stdout)]))
-    if check is check_guarantees:  # It would explain each failure at length.
-        others = (other for other in others if is_valid(other, ParsedOutput(other, run.stdout).answers))
-    if pattern := next((other.settings.pattern for other in others if check(other, run).correct), ""):
+    if pattern := _accepting_pattern(case, run):
         notes.append("Only the output format is wrong.")
         advice.append(f"This setting would accept it: {as_setting(pattern)}")
     return result._replace(
@@ -202,6 +192,21 @@ def mark(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = No
         starved=run.starved,
         advice=tuple(advice),
     )
+
+
+def _accepting_pattern(case: Case, run: RunResult) -> str:
+    """Return a pattern under which a failed run would be correct, or ""."""
+    for pattern in candidate_patterns([(case, run.stdout)]):
+        other = case.with_pattern(pattern)
+        if case.settings.check == "outputs":
+            is_accepted = compare_output(other, run).correct
+        else:  # The first test saves explaining a failure at length.
+            is_accepted = (
+                is_valid(other, ParsedOutput(other, run.stdout).answers) and check_guarantees(other, run).correct
+            )
+        if is_accepted:
+            return pattern
+    return ""
 
 
 def check_guarantees(case: Case, run: RunResult) -> Mark:
@@ -222,25 +227,24 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
 def _failed_mark(case: Case, violations: list[RunViolation], known: Mapping[int, Answer]) -> Mark:
     """Return the mark of a run with these violations. It quotes only the *known* answers."""
     answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in sorted(known.items())}
-    notes = [violation.message for violation in violations]
+    notes = [note for violation in violations for note in (violation.message, violation.hint) if note]
     differences: tuple[Difference, ...] = ()
     if (witness := next((one for one in violations if one.line), None)) and answers.keys() >= {*witness.lines}:
-        why = describe_conflict(witness.lines) if len(witness.lines) > 1 else witness.message
+        why = (describe_conflict(witness.lines),) if len(witness.lines) > 1 else (witness.message, witness.hint)
         differences = tuple(
-            Difference(line, to_text(case.commands[line].line), (), _format_answer(answers[line]), (why,))
+            Difference(line, to_text(case.commands[line].line), (), _format_answer(answers[line]), why)
             for line in witness.lines
         )
-        if notes[-1] == why:  # Differences are shown after the notes, so this keeps the order.
-            notes.pop()
+        if tuple(notes) == why:  # Differences are shown after the notes, so this keeps the order.
+            notes.clear()
     kept, excerpt = _first_answers(answers.items() if differences else ()), _excerpt(case, violations, answers)
     return Mark(False, 0, 1, differences, tuple(notes), tuple(violations), answers=kept, excerpt=excerpt)
 
 
 def summarize(violation: RunViolation, run: RunResult) -> str:
-    """Say in one line what failed: the heading, and the error of a crash or else the first sentence."""
+    """Say in one line what failed: the heading, and the error of a crash or else the gist of its message."""
     errors = failure_lines(run.stderr) if violation.kind is Kind.CRASH and run.status > 0 else []
-    sentence = re.split(r"(?<=\.) (?=[A-Z])", violation.message.removeprefix(RERUN))[0]
-    return f"{violation.headline}: {'; '.join(errors) or sentence}"
+    return f"{violation.headline}: {'; '.join(errors) or violation.gist or violation.message}"
 
 
 def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] | None = None) -> Mark:
@@ -257,7 +261,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     matched, _, gained, total, _ = scored
     interrupted = _interrupted_answer(case, run, matched)
     alignment = _alignment(output, matched, divisions)
-    differences = tuple(_differences(case, output, scored, alignment >= Alignment.AMBIGUOUS, interrupted, explain))
+    diagnosis = Diagnosis(case)
+    differences = tuple(_differences(case, output, scored, diagnosis, interrupted, explain))
     notes = describe_ending(run, answers_missing=ends_early)
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
@@ -281,7 +286,8 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     )
     # A crash need not be where the output ends, so an answer that it may have cut off gets no excerpt.
     if differences and not (crashed and _may_be_lost(case, differences[0], interrupted)):
-        result = result._replace(excerpt=_excerpt(case, [_as_violation(case, scored, differences[0])], answers))
+        fault = _as_violation(case, scored, differences[0], diagnosis.evidence.get(differences[0].line, ()))
+        result = result._replace(excerpt=_excerpt(case, [fault], answers))
     if differences:
         return result._replace(answers=_first_answers(answers.items()))
     if case.questions and case.settings.credit == "script" and not matched.extra:
@@ -303,7 +309,7 @@ def _differences(
     case: Case,
     output: ParsedOutput,
     scored: _Scored,
-    is_ambiguous: bool,
+    diagnosis: Diagnosis,
     interrupted: int | None,
     explain: Callable[[Case], Case] | None,
 ) -> Iterator[Difference]:
@@ -313,40 +319,26 @@ def _differences(
     wrong = [(number, row) for number, row in rows if _score(row[1], row[2], free) < max(1, len(row[2]))]
     if explain and wrong:
         case = explain(case)
-    if wrong and case.reasons:
-        case = replace(case, reasons=_reasons_that_hold(case, {number for number, _ in wrong}, is_ambiguous))
     for number, (question, got, correct, (unmatched, more_unmatched)) in wrong:
         alternatives = case.allowed.alternatives(nearest, number)
         expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
-        why = tuple(_why(case, number, got, correct, scored.finished))
-        if number == interrupted:
-            why = ("The program was killed, and its output ends here, so this answer may be incomplete.",)
-        shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
-        omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
-        yield Difference(question.line, to_text(question.text), *shown, *omitted)
-
-
-def _reasons_that_hold(case: Case, wrong: set[int], is_ambiguous: bool) -> dict[int, dict[bytes, tuple[str, ...]]]:
-    """Return the reasons for the *wrong* questions, without those that rely on what Daadkvs read in another get.
-
-    The program may have read something else there: if that answer is wrong too, if several are right, or if the output
-    *is_ambiguous*.
-    """
-    uncertain = set()
-    for number, question in enumerate(case.questions):
-        if question.key is None:
-            continue
-        has_choice = len(case.allowed.lines[number].get(question.key, ())) > 1
-        if is_ambiguous or has_choice or number in wrong:
-            uncertain.add(question.line)
-    holding: dict[int, dict[bytes, tuple[str, ...]]] = {}
-    for line in (case.questions[number].line for number in wrong):
-        holding[line] = {}
-        for key, sentences in case.reasons.get(line, {}).items():
-            cited = {int(number) for number in re.findall(r"in line (\d+)", " ".join(sentences))} - {line}
-            if cited.isdisjoint(uncertain):
-                holding[line][key] = sentences
-    return holding
+        why = ["The program was killed, and its output ends here, so this answer may be incomplete."]
+        reasons: list[str] = []
+        if number != interrupted:
+            why, reasons = _why(case, number, got, correct, scored.finished, diagnosis)
+        yield Difference(
+            question.line,
+            to_text(question.text),
+            expected,
+            _format_answer(got),
+            why=tuple(why[:_MAX_SENTENCES]),
+            unmatched=unmatched,
+            more_expected=len(alternatives) - len(expected),
+            more_why=len(why[_MAX_SENTENCES:]),
+            more_unmatched=more_unmatched,
+            reasons=tuple(reasons[:_MAX_SENTENCES]),
+            more_reasons=len(reasons[_MAX_SENTENCES:]),
+        )
 
 
 def _may_be_lost(case: Case, difference: Difference, interrupted: int | None) -> bool:
@@ -363,12 +355,13 @@ def _has_right_line(case: Case, output: ParsedOutput) -> bool:
     return has_bare_value or any(not printed.isdisjoint(lines) for lines in right_lines)
 
 
-def _as_violation(case: Case, scored: _Scored, difference: Difference) -> RunViolation:
-    """Cite the script lines that bear on a wrong answer."""
+def _as_violation(case: Case, scored: _Scored, difference: Difference, cited: Iterable[int]) -> RunViolation:
+    """Collect the script lines that bear on a wrong answer, with those that its explanation has *cited*."""
     number = [question.line for question in case.questions].index(difference.line)
     got = scored.matched.answers[number] or ()
     keys = [key for key, _ in with_keys({*got} ^ {*scored.nearest[number].values()}, case.keys)[0]]
-    return about_answer(case, difference.line, keys, got)
+    violation = about_answer(case, difference.line, keys, got)
+    return violation._replace(evidence=tuple(sorted({*violation.evidence, *cited})))
 
 
 class _Scored(NamedTuple):
@@ -507,62 +500,23 @@ def _score(got: Sequence[bytes] | None, correct: AnswerLines, free: bool) -> int
     return max(1, len(correct)) - lines_lost(len(correct), len(got), len(found), unsorted)
 
 
-def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool) -> Iterator[str]:
-    """Explain why an answer is wrong. *finished* means that the program exited by itself."""
+def _why(
+    case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool, diagnosis: Diagnosis
+) -> tuple[list[str], list[str]]:
+    """Say why an answer is wrong, and how a correct run gets its own. *finished* means that the program exited."""
     if got is None and not correct:
-        yield "The store is empty here, but no later output shows that the program got this far."
-    elif got and sorted(got) == sorted(correct.values()):
-        yield "These lines are correct, but a store must be sorted by key."
-    elif got or finished:
-        lines = _by_key(case, number, got)
-        alike = (
-            _invisible_difference(to_text(correct[key]), to_text(line)) for key, line in lines.items() if key in correct
-        )
-        invisible = next(filter(None, alike), "")
-        if invisible:
-            yield invisible
-            return
-        for key, possible in case.allowed.lines[number].items():
-            line = lines.get(key)
-            if line != correct.get(key):
-                if line in possible:
-                    yield f"This value of {to_text(key)} is possible, but it contradicts other answers for that key."
-                elif line == key + b":ERR_DEP":
-                    yield "ERR_DEP requires that the client has written or read a newer value than its servers have."
-                elif line and case.questions[number].key and len(possible) > 1:  # `explain` doesn't cover these
-                    yield _why_impossible(line[len(key) + 1 :])
-                reasons = case.reasons.get(case.questions[number].line, {}).get(key, ())
-                if not (reasons or line or line in possible or case.questions[number].key):
-                    yield f"The key {to_text(key)} is missing."
-                yield from reasons
-
-
-def _why_impossible(value: bytes) -> str:
-    """Explain why a get with several correct answers can't return this one."""
-    if value == b"ERR_KEY":
-        return "ERR_KEY is correct only if the client has never written or read the key and its server has no value."
-    return "None of the client's servers had this value, or the client had already written or read a newer one."
-
-
-def _invisible_difference(correct: str, got: str) -> str:
-    """Name the first difference between two lines that look alike, or return "" if they visibly differ."""
-    index = first_difference(correct, got)
-    one, other = correct[index : index + 1], got[index : index + 1]
-    is_one_letter = correct[index + 1 :] == got[index + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
-    if correct == got or not (is_one_letter or _visible(correct) == _visible(got)):
-        return ""
-    return f"The first difference is {_character_name(other)} instead of {_character_name(one)}."
-
-
-def _visible(text: str) -> str:
-    """Reduce a text to its visible characters."""
-    return "".join(c for c in unicodedata.normalize("NFKC", text) if c.isprintable() and not c.isspace())
-
-
-def _character_name(character: str) -> str:
-    if not character:
-        return "the end of the line"
-    return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
+        return ["A correct store is empty here, but no later output shows that the program got this far."], []
+    if got and sorted(got) == sorted(correct.values()):
+        return ["These lines are correct, but a store must be sorted by key."], []
+    if not (got or finished):
+        return [], []
+    lines = _by_key(case, number, got)
+    if invisible := describe_invisible_difference(lines, correct):
+        return [invisible], []
+    by_key = case.reasons.get(case.questions[number].line, {})
+    reasons = [sentence for key in by_key if lines.get(key) != correct.get(key) for sentence in by_key[key]]
+    repeated = ["A store must print only one line for each key."] if len(got or ()) > len(lines) else []
+    return [*repeated, *diagnosis.explain(number, lines, correct)], reasons
 
 
 def _format_answer(answer: Sequence[bytes] | None) -> str:

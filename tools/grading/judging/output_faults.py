@@ -62,8 +62,8 @@ def _with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Lin
     values = [command.value for command in start.commands.values() if command.key == key]
     lines = [key + b":" + value for value in dict.fromkeys([*reversed(values), *ERRORS])] if key else []
     right = [printable(line) for line in lines if is_valid(start, [*earlier, (key, line)])]
-    sentence = f" After the earlier answers, {_either(right)} would have been right in line {witness.line}."
-    return witness._replace(message=witness.message + sentence) if right else witness
+    sentence = f"After the earlier answers, {_either(right)} would have been right in line {witness.line}."
+    return witness.with_details(sentence) if right else witness
 
 
 def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViolation:
@@ -75,8 +75,10 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
     if not divisions.is_well_formed:
         subject = f"At least {count:,} lines are" if count > 1 else "At least one line is"
         bound = f", and the first is at or before {name_line(case, line)}" if (line := divisions.unreached) else ""
-        ending = f". If only one line is wrong, it is {_either([*repairs])}." if repairs else f"{bound}."
-        return RunViolation(Kind.FORMAT, 0, f"{subject} missing, extra or malformed{ending}", lines=lines)
+        fault = RunViolation(Kind.FORMAT, 0, f"{subject} missing, extra or malformed{'' if repairs else bound}.")
+        if repairs:
+            fault = fault.with_details(f"If only one line is wrong, it is {_either([*repairs])}.")
+        return fault._replace(lines=lines)
     reads = divisions.agreed_reads(divisions.ends)
     witness = find_witness(case, reads)
     if witness and not repairs:
@@ -86,12 +88,12 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
     message = "However the output is divided into answers, it violates a guarantee."
     if repairs:
         message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."
-    evidence: tuple[int, ...] = ()
+    unclear = RunViolation(Kind.UNCLEAR, 0, message)
     if example := find_witness(case, divisions.agreed_reads(divisions.natural_division())):
-        message += f" One possible division violates {example.kind.value}: {example.message}"
+        unclear = unclear.with_details(f"One possible division violates {example.kind.value}: {example.message}")
+        unclear = unclear._replace(evidence=example.evidence)
         lines += example.lines
-        evidence = example.evidence
-    return RunViolation(Kind.UNCLEAR, 0, message, lines=tuple(sorted({*lines})), evidence=evidence)
+    return unclear._replace(lines=tuple(sorted({*lines})))
 
 
 def _repairs(case: Case, output: ParsedOutput, divisions: Divisions) -> Iterator[tuple[str, int]]:
@@ -119,4 +121,5 @@ def is_valid(case: Case, lines: Sequence[Line], cut_off: bool = False) -> bool:
 
 
 def _either(alternatives: Sequence[str]) -> str:
-    return " or ".join(abridged(alternatives, _MAX_LISTED, mark="one of {}"))
+    limit = _MAX_LISTED + (len(alternatives) == _MAX_LISTED + 1)  # A single other one is named, not counted.
+    return " or ".join(abridged(alternatives, limit, mark="one of {}"))

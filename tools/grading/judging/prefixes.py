@@ -36,13 +36,16 @@ from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import RERUN, Alignment, Difference, Mark, is_correct
+from tools.grading.judging.marking import Alignment, Difference, Mark, is_correct
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.output_faults import check_output, is_valid
 from tools.grading.judging.withdrawal import checks_guarantees, withdraw, withdraw_if_unconfirmed
 from tools.grading.running.program import RunResult
 
 type Rerunning[Result] = Generator[Case, RunResult, Result]
+
+RERUN = "It was run again on the start of the script. "
+"""The start of each message about a rerun."""
 
 _REPETITIONS = 3
 _MAX_QUOTED = 3
@@ -130,7 +133,7 @@ class PrefixSearch:
             return
         control = yield from self._run_instead_of(line)
         if ending_of(control) != ending and (yield from self._repeat(line, ending_of)):
-            self._add(Kind.CRASH, line, "it crashed. Without that line, it didn't.")
+            self._add(Kind.CRASH, line, "it crashed.", "Without that line, it didn't.")
 
     def _last_command(self, length: int) -> int:
         """Return the number of a prefix's last line, or 0 if it is empty or that line is no valid command."""
@@ -235,15 +238,16 @@ class PrefixSearch:
             self.mark = self.mark._replace(alignment=Alignment.MISALIGNED)
         if self._checks_guarantees:
             self.mark = withdraw(self.mark)
-        self._add(Kind.FORMAT, line, fault)
+        self._add(Kind.FORMAT, line, _describe_printed(printed), fault)
 
-    def _add(self, kind: Kind, line: int, result: str) -> None:
+    def _add(self, kind: Kind, line: int, result: str, detail: str) -> None:
         """Add a sentence about the last command of a prefix to the mark, and to its violation of this kind."""
         mark = self.mark
-        sentence = f"{RERUN}With {name_line(self._case, line)} added as the last command, {result}"
+        gist = f"With {name_line(self._case, line)} added as the last command, {result}"
+        sentence = f"{RERUN}{gist} {detail}"
         if self._checks_guarantees:
             old = next((one for one in mark.violations if one.kind is kind), RunViolation(kind, 0, ""))
-            found = old._replace(message=f"{sentence} {old.message}".strip(), lines=(line,))
+            found = old._replace(message=f"{sentence} {old.message}".strip(), gist=gist, lines=(line,))
             others = [one for one in mark.violations if one is not old]
             mark = mark._replace(violations=(*others, found) if kind is Kind.CRASH else (found, *others))
         if is_long(self._case):
@@ -287,15 +291,17 @@ def _as_answer(case: Case, line: int, printed: ParsedOutput) -> Divisions:
 
 
 def _describe_wrong_format(case: Case, line: int, printed: ParsedOutput) -> str:
-    """Say what one command printed, and what is wrong with its format. Return "" if nothing is."""
+    """Say what is wrong with the format of what one command printed. Return "" if nothing is."""
     answer = _as_answer(case, line, printed)
     if printed.noise or not answer.is_well_formed:
-        reason = f"That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
-    elif not case.values.issuperset(value for _, value in answer.pairs):
-        reason = "That answer has a value that is not in the script."
-    else:
-        return ""
+        return f"That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
+    if not case.values.issuperset(value for _, value in answer.pairs):
+        return "That answer has a value that is not in the script."
+    return ""
+
+
+def _describe_printed(printed: ParsedOutput) -> str:
     if not printed.raw:
-        return f"it printed nothing more. {reason}"
+        return "it printed nothing more."
     quoted = abridged([f"'{printable(text)}'" for text in printed.raw], _MAX_QUOTED, "line", mark="{}")
-    return f"it also printed {listed(quoted)}. {reason}"
+    return f"it also printed {listed(quoted)}."

@@ -40,7 +40,6 @@ class Spread:
         self._carried: defaultdict[int, int] = defaultdict(int)  # what a client may have from its former servers
         self._agreements: list[Agreement] = []
         self._arrivals: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)  # (line, additions to `must`)
-        self._breaks: list[tuple[int, set[int]]] = []  # (line, both ends)
         self._hearing: list[set[int]] = []  # the partitions of all nodes
         self._carrying: list[set[int]] = []  # the partitions of the nodes that keep values
         self._inlets: list[tuple[Agreement, int, int, bool]] = []  # see `_find_paths`
@@ -51,7 +50,6 @@ class Spread:
         losing_a_link: set[int] = set()
         if command.name == "breakConnection" and command.ids[1] in network.links[command.ids[0]]:
             losing_a_link = set(command.ids)
-            self._breaks.append((line, losing_a_link))
         elif command.name == "killServer":
             losing_a_link = network.links[command.ids[0]]
             self._kill(line, command.ids[0])
@@ -116,18 +114,6 @@ class Spread:
             if servers <= agreement.servers and not agreement.incoming & writes:
                 return agreement
         return None
-
-    def separating_break(self, servers: Set[int], write: int) -> int | None:
-        """Return the line of the breakConnection that keeps a write from these servers, if there is one."""
-        network = self.network
-        near = {server for part in network.partitions(network.running) if part & servers for server in part}
-        holders = {node for node, writes in self.may.items() if writes >> write & 1}
-        cuts = [
-            (not ends & network.clients, bool(ends & near), line)  # prefer server links, then nearby, then recent
-            for line, ends in self._breaks
-            if len(ends & holders) == 1 and ends <= network.running | network.clients
-        ]
-        return max(cuts)[-1] if cuts else None
 
     def _kill(self, line: int, server: int) -> None:
         self.killed_in[server] = line

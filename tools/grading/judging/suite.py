@@ -25,7 +25,7 @@ from checking.outcomes.plan import make_plan
 from control.language.grammar import CommandError, parse
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
-from tools.grading.judging.expected import GUARANTEES_ADVICE, ExpectationError, allowed_by_output, allowed_by_plan
+from tools.grading.judging.expected import ExpectationError, TooManyOutputsError, allowed_by_output, allowed_by_plan
 from tools.grading.judging.header import read_header
 from tools.grading.judging.pitfalls import find_ambiguity
 from tools.grading.judging.script_rules import first_problem
@@ -236,6 +236,9 @@ def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, override
             raise ExpectationError(ambiguity)
     except OSError as error:
         raise SuiteError(f"{error.filename or path}: {error.strerror}") from error
+    except TooManyOutputsError as error:
+        remedy = "omit --strict" if "check" in overrides else 'set `check = "guarantees"`'
+        raise SuiteError(f"{path}: {error}" if outputs else f"{path}: {error}, or {remedy}") from error
     except (SettingError, ExpectationError, NotTextError, UnsupportedCommandError) as error:
         raise SuiteError(f"{path}: {error}") from error
     return case
@@ -248,10 +251,7 @@ def _with_output(name: str, lines: Sequence[bytes], settings: CaseSettings, outp
     checks_guarantees = settings.check == "guarantees"
     if checks_guarantees:  # the expected output takes precedence
         settings = replace(settings, check="outputs", credit="script", order="free")
-    try:
-        case = make_case(name, lines, settings)
-    except ExpectationError as error:
-        raise ExpectationError(str(error).removesuffix(GUARANTEES_ADVICE)) from None
+    case = make_case(name, lines, settings)
     output = b"\n".join(_read_lines(outputs[0]))
     try:
         allowed = allowed_by_output(case, output)

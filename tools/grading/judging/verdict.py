@@ -40,7 +40,7 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
             return _report_crash(case, run, partial)
     violations = [verdict.violation] if verdict.violation else []
     if violations and violations[0].kind is Kind.FORMAT:
-        violations = [violations[0]._replace(message=" ".join([violations[0].message, *_stderr_notes(case, run)]))]
+        violations = [violations[0].with_details(*_stderr_notes(case, run))]
     notes = describe_ending(run, answers_missing=False)
     return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
 
@@ -57,7 +57,8 @@ def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerd
     ending, *notes = describe_ending(run, answers_missing=not verdict.answers_correct)
     notes = [*filter(None, [ending, _progress(case, run, verdict), describe_lost_output(run), *notes])]
     kind = Kind.HANG if run.ending == "time" else Kind.CRASH
-    failure = RunViolation(kind, 0, " ".join(notes + _stderr_notes(case, run)), unanswered=verdict.unanswered)
+    failure = RunViolation(kind, 0, ending, unanswered=verdict.unanswered)
+    failure = failure.with_details(*notes[1:], *_stderr_notes(case, run))
     violations = [*filter(None, [verdict.violation]), failure]
     return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
 
@@ -68,13 +69,16 @@ def _progress(case: Case, run: RunResult, verdict: OutputVerdict) -> str:
         return f"The first missing answer is at or before {name_line(case, verdict.unanswered)}."
     if run.ending != "time" or not verdict.answers_correct:
         return ""
-    return "It printed every answer, but did not exit at the end of its input, or is stuck in a silent command."
+    return (
+        "It printed every answer, but did not exit in time. Does it miss the end of its input, wait for a process or a "
+        "thread, hang in a command that prints nothing, or is it too slow?"
+    )
 
 
 def describe_lost_output(run: RunResult) -> str:
     """Return a warning about the output of a program that died of a signal or at a limit other than time, or ""."""
     is_killed = run.ending != "time" and (run.status < 0 or run.cut_off)
-    return "Output that it had not flushed is lost, so it may have got further." if is_killed else ""
+    return "Any output that it had not flushed is lost, so it may have got further." if is_killed else ""
 
 
 def _stderr_notes(case: Case, run: RunResult) -> list[str]:

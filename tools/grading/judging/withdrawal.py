@@ -10,11 +10,10 @@ from tools.grading.judging.marking import Alignment, Mark
 _WITHOUT_QUOTES = Kind.CRASH, Kind.HANG, Kind.FORMAT
 """These findings hold however the output is divided into answers."""
 
-_UNCLEAR = RunViolation(
-    Kind.UNCLEAR,
-    0,
-    "The output is wrong, but it doesn't show which command is at fault. Look for missing, extra or late answers.",
+_REFUTED = (
+    "The output is wrong, and a rerun has shown that its lines don't belong to the commands that they seem to answer."
 )
+_REFUTED_HINT = "Are answers missing, extra or late?"
 
 
 def checks_guarantees(mark: Mark) -> bool:
@@ -22,14 +21,22 @@ def checks_guarantees(mark: Mark) -> bool:
     return any(violation.kind is not Kind.UNEXPECTED for violation in mark.violations)
 
 
-def withdraw_if_unconfirmed(mark: Mark) -> Mark:
-    """Return a mark that says of no answer that a certain command printed it, unless reruns have confirmed that."""
+def withdraw_if_unconfirmed(mark: Mark, misaligned_test: str = "") -> Mark:
+    """Return a mark that says of no answer that a certain command printed it, unless reruns have confirmed that.
+
+    The cause is the mark's own run if that is misaligned, and otherwise the *misaligned_test*, as in "the test NAME".
+    """
     if mark.correct or mark.alignment is Alignment.CONFIRMED:
         return mark
-    return withdraw(mark, instead=(_UNCLEAR,))
+    if mark.alignment is Alignment.MISALIGNED:
+        return withdraw(mark, RunViolation(Kind.UNCLEAR, 0, _REFUTED, hint=_REFUTED_HINT))
+    cause = f"in {misaligned_test}, answers are missing, extra, late or malformed"
+    message = f"The output is wrong, but no command is named, because {cause}."
+    advice = "So the lines here may belong to other commands than they seem to. Fix that failure first."
+    return withdraw(mark, RunViolation(Kind.UNCLEAR, 0, message).with_details(advice))
 
 
-def withdraw(mark: Mark, instead: tuple[RunViolation, ...] = ()) -> Mark:
+def withdraw(mark: Mark, *instead: RunViolation) -> Mark:
     """Replace a mark's finding about the guarantees. In a comparison of outputs, turn answers into closest matches."""
     mark = mark._replace(alignment=max(mark.alignment, Alignment.AMBIGUOUS))
     if not checks_guarantees(mark):
@@ -37,8 +44,8 @@ def withdraw(mark: Mark, instead: tuple[RunViolation, ...] = ()) -> Mark:
     first, *others = mark.violations
     if first.kind in _WITHOUT_QUOTES:
         return mark._replace(excerpt=tuple((line, "") for line, _ in mark.excerpt))
-    notes = [violation.message for violation in instead]
-    notes += [note for note in mark.notes if note != first.message]
+    notes = [note for violation in instead for note in (violation.message, violation.hint) if note]
+    notes += [note for note in mark.notes if note not in (first.message, first.hint)]
     still_cited = {line for violation in others for line in violation.lines}
     excerpt = tuple((line, "") for line, _ in mark.excerpt if line in still_cited)
     return mark._replace(

@@ -11,7 +11,8 @@ from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from base.system.display import capital, listed
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer, Checkpoint
-from tools.grading.judging.guarantees import ERR_KEY, Access, Kind, RunViolation
+from tools.grading.judging.findings import describe_breach
+from tools.grading.judging.guarantees import ERR_KEY, Access, Breach, Kind, RunViolation
 
 _OF_STORED_WRITES = Kind.CONVERGENCE, Kind.RETENTION, Kind.DURABILITY
 
@@ -28,10 +29,8 @@ def all_reads(case: Case, answers: Mapping[int, Answer]) -> list[Access]:
     return [read for line, answer in answers.items() for read in reads_of(case, line, answer)]
 
 
-def first_violation(
-    case: Case, reads: Iterable[Access], skipped: Container[int] = ()
-) -> tuple[Access, RunViolation] | None:
-    """Return the first read that the checker rejects if it knows only these, and ignores the *skipped* script lines."""
+def first_violation(case: Case, reads: Iterable[Access], skipped: Container[int] = ()) -> Breach | None:
+    """Return the first breach that the checker finds if it knows only these reads, and ignores the *skipped* lines."""
     by_line: dict[int, list[Access]] = {}
     for read in reads:
         by_line.setdefault(read.line, []).append(read)
@@ -41,8 +40,8 @@ def first_violation(
             break
         if line in by_line:
             for read in by_line[line]:
-                if violation := checker.check_read(read):
-                    return read, violation
+                if breach := checker.check_read(read):
+                    return breach
             checker.apply_reads(command, by_line[line])
         elif line not in skipped:
             checker.apply(line, command)
@@ -54,10 +53,10 @@ def find_witness(case: Case, reads: list[Access]) -> RunViolation | None:
     found = first_violation(case, reads)
     if not found:
         return None
-    witness = _minimal_witness(case, reads, found[0].line)
+    witness = _minimal_witness(case, reads, found.read.line)
     found = first_violation(case, witness)
     assert found
-    violation = found[1]
+    violation = describe_breach(case, found)
     lines = sorted({read.line for read in witness})
     evidence = {*violation.evidence, *_supporting_commands(case, witness)}
     # What a server had is only inferred from a get, since the client may be at fault.
@@ -67,11 +66,10 @@ def find_witness(case: Case, reads: list[Access]) -> RunViolation | None:
     if is_conditional:
         condition = f"{_answers_to(lines[:-1])} {'are' if len(lines) > 2 else 'is'} right"
         message = f"{violation.kind.value} is violated if {condition}: {message[0].lower()}{message[1:]}"
+    violation = violation._replace(lines=tuple(lines), evidence=tuple(sorted(evidence)), is_conditional=is_conditional)
     if len(lines) > 1:
-        message = f"{describe_conflict(lines)} {message}"
-    return violation._replace(
-        message=message, lines=tuple(lines), evidence=tuple(sorted(evidence)), is_conditional=is_conditional
-    )
+        return violation._replace(message=describe_conflict(lines), gist="").with_details(message)
+    return violation._replace(message=message)
 
 
 def with_single_cause(case: Case, reads: list[Access], violation: RunViolation) -> RunViolation:
@@ -83,7 +81,7 @@ def with_single_cause(case: Case, reads: list[Access], violation: RunViolation) 
     if not causes:
         return violation
     sentence = f"If the answer to {' or '.join(causes)} is ignored, the whole output is correct."
-    return violation._replace(message=f"{violation.message} {sentence}")
+    return violation.with_details(sentence)
 
 
 def describe_conflict(lines: Collection[int]) -> str:
@@ -106,7 +104,7 @@ def _minimal_witness(case: Case, reads: list[Access], last: int) -> list[Access]
     answers = reads_in(_minimal(earlier, lambda lines: bool(first_violation(case, reads_in(lines)))))
     found = first_violation(case, answers)
     assert found
-    rejected = found[0]
+    rejected = found.read
     return [*_minimal(answers, lambda some: bool(first_violation(case, [*some, rejected]))), rejected]
 
 

@@ -1,8 +1,8 @@
 """Explaining the correct answers of a test, from a traced run of Daadkvs.
 
-A get is explained as in the HTML report (tools/report/explanations.py). For each key of a printStore, the explanation
-says who wrote the value, how it reached the server, and which newer write had not. This describes a run without gossip
-in which the last put wins, so questions with several correct answers get no explanation.
+For each key of an answer, the explanation says who wrote the value, how it reached the server, and which newer write
+had not. This describes a run without gossip in which the last put wins, so questions with several correct answers get
+no explanation. It is not about the student's run, so every report must say that it is about a correct one.
 """
 
 import subprocess
@@ -15,7 +15,6 @@ from pathlib import Path
 
 from base.diagnostics.tracing import TraceError, read_run
 from base.environment import ROOT
-from control.why.explain import ALLOWED, describe_unconstrained
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline, StoreChange, TimelineWrite
@@ -74,44 +73,55 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
                 continue
             (line,) = lines
             value = None if line is None else line[len(key) + 1 :]
+            of_key = changes[timeline.key_names.get(key, "")]
             if question.key is not None:
-                why = _explain_get(timeline, event, value)
+                why = _explain_get(timeline, event, of_key, value)
             else:
                 server = f"server {case.commands[question.line].ids[0]}"
-                why = _explain_store(timeline, event, server, changes[timeline.key_names.get(key, "")], value)
+                held = _winners(timeline, event, of_key)
+                is_shown = value == (held[server].data if server in held else None)
+                why = _explain_server(timeline, event, server, held if is_shown else {})
             found[question.line][key] = tuple(why)
     return found
 
 
-def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iterator[str]:
+def _explain_get(timeline: RunTimeline, event: int, changes: list[StoreChange], value: bytes | None) -> Iterator[str]:
     """Explain why a get returned this value or error. Yield nothing if it returned another."""
     operation = timeline.events[event].operation
     if operation is None:
         return
     done = timeline.operations[operation]
-    returned = done.data if done.outcome == "value" else done.outcome.encode()
-    if value == returned:
-        # That the session allows any value doesn't explain this one.
-        unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
-        yield from (sentence for sentence in done.why if sentence not in (unconstrained, ALLOWED))
+    if value != (done.data if done.outcome == "value" else done.outcome.encode()):
+        return
+    client, held = timeline.processes[done.client], _winners(timeline, event, changes)
+    if not held:
+        yield f"No earlier put wrote {done.key}."
+        return
+    if done.seen is not None and done.seen_by is not None:
+        source = timeline.operations[done.seen_by]
+        seen = f"{'wrote' if source.is_write else 'read'} {done.key} = {timeline.writes[done.seen].value}"
+        yield f"{client.capitalize()} {seen} in {source.where}, so it must not read an older value."
+    for answer in done.asked:
+        server = timeline.processes[answer.server]
+        result = f"had {held[server].value}" if server in held else f"had no value for {done.key}"
+        yield f"{client.capitalize()} asked {server}, which {result}."
+        yield from _explain_server(timeline, event, server, held)
 
 
-def _explain_store(
-    timeline: RunTimeline, event: int, name: str, changes: list[StoreChange], value: bytes | None
-) -> Iterator[str]:
-    """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
-
-    *name* is the server's, and the *changes* are those of the key.
-    """
-    held = {
+def _winners(timeline: RunTimeline, event: int, changes: list[StoreChange]) -> dict[str, TimelineWrite]:
+    """Return each server's write of a key at an event, by the server's name. The *changes* are those of the key."""
+    return {
         timeline.processes[server]: timeline.writes[write]
         for changed, server, _, write in changes
         if changed <= event and write is not None
     }
-    current = held.get(name)
-    shown = current.data if current else None
-    if not held or value != shown:
+
+
+def _explain_server(timeline: RunTimeline, event: int, name: str, held: dict[str, TimelineWrite]) -> Iterator[str]:
+    """Explain why the named server has its write of a key, or none. *held* has the writes of all servers."""
+    if not held:
         return
+    current = held.get(name)
     if current:
         yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
     latest = max(held.values(), key=lambda write: write.rank)

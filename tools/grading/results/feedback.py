@@ -6,6 +6,7 @@ printed. Of a long test, it shows the first fault and folds the rest away. Of hi
 It has no advice for the teacher.
 """
 
+import re
 import sys
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -18,6 +19,7 @@ from tools.grading.judging.case import ERRORS, Case
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.judging.network import ScriptNetwork
+from tools.grading.judging.withdrawal import checks_guarantees
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, limits_of_reruns, one_line, summary
 from tools.grading.results.scoring import CaseResult, SubmissionResult
@@ -79,6 +81,13 @@ def failure_page(title: str, case: Case, mark: Mark, replay_command: str = "") -
     if replay_command:
         body.insert(0, f"<p>To run this script again: <code>{_text(replay_command, sys.maxsize)}</code></p>")
     return _document(title, body)
+
+
+def outdated_page(page: str, title: str, remark: str) -> str:
+    """Replace the title of a `failure_page`, and any earlier remark, by ones that tell what has happened since."""
+    body = page.partition("</h1>\n")[2].rpartition("\n</main>")[0]
+    body = re.sub(r'\A<p id="outdated">.*\n', "", body)
+    return _document(title, [f'<p id="outdated"><strong>{_text(remark)}</strong></p>', body])
 
 
 def _document(title: str, body: Iterable[str]) -> str:
@@ -154,15 +163,20 @@ def _diagram(case: Case, mark: Mark, timeline: RunTimeline) -> Iterator[str]:
     labels = _labels(timeline, mark.differences)
     if not labels:
         return
-    is_contradiction = bool(mark.violations) and len(mark.differences) > 1
-    marked = "those that can't all be right" if is_contradiction else "the wrong ones"
     yield "<h3>The run</h3>"
-    yield f"<p>The diagram shows your program's answers, and ✗ marks {marked}."
+    yield f"<p>The diagram shows your program's answers. {_explain_crosses(mark)}"
     yield "The messages and writes are those of one correct run; yours may differ."
     yield "A client with several servers may ask any of them, so its requests are left out.</p>"
     yield f'<figure role="img" aria-label="The run of {_text(case.name)} as a diagram" tabindex="0">'
     yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
     yield "</figure>"
+
+
+def _explain_crosses(mark: Mark) -> str:
+    if not checks_guarantees(mark):
+        return "✗ marks the wrong ones."
+    marked = "the first ones that can't all be right" if len(mark.differences) > 1 else "the first wrong one"
+    return f"✗ marks {marked}. Later answers are not judged, and may be wrong too."
 
 
 def _long_test(case: Case, mark: Mark) -> Iterator[str]:
@@ -240,9 +254,13 @@ def _difference(difference: Difference, answer_label: str) -> Iterator[str]:
     if contrast := _hidden_difference(difference):
         yield f"<tr><th>difference</th><td>it has <code>{_text(contrast[0])}</code>"
         yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
-    if difference.why:
-        why = _text(" ".join(difference.why), _MAX_MESSAGE_LENGTH)
-        yield f"<tr><th>why</th><td>{why}{_rest(difference.more_why, 'sentence')}</td></tr>"
+    for label, sentences, omitted in (
+        ("why", difference.why, difference.more_why),
+        ("in a correct run", difference.reasons, difference.more_reasons),
+    ):
+        if sentences:
+            text = _text(" ".join(sentences), _MAX_MESSAGE_LENGTH)
+            yield f"<tr><th>{label}</th><td>{text}{_rest(omitted, 'sentence')}</td></tr>"
     yield "</table>"
 
 

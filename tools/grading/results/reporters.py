@@ -14,8 +14,10 @@ from functools import partial
 from itertools import count
 from typing import Any
 
+from base.formats.omissions import abridged
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.marking import NOTHING, Difference, Mark, RerunLimit
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
@@ -71,6 +73,10 @@ def with_titles(results: Sequence[SubmissionResult]) -> Iterator[tuple[str, Subm
 
 _MAX_DIFFERENCES = 5
 """How many wrong answers of a test are shown in detail."""
+
+_MAX_OUTPUT_LINES = 20
+
+_MAX_SENTENCE_LENGTH = 2_000
 
 
 def text(result: SubmissionResult) -> Iterator[str]:
@@ -130,7 +136,11 @@ def failure_details(result: CaseResult) -> Iterator[str]:
     """Yield the lines that describe why a test failed. A test that passed may have notes too."""
     mark = result.shown
     for note in mark.notes:
-        yield one_line(note)
+        yield one_line(note, limit=_MAX_SENTENCE_LENGTH)
+    if any(violation.kind is Kind.UNCLEAR for violation in mark.violations):  # It quotes no answer.
+        yield "its output:"
+        lines = abridged((mark.output.rstrip("\n") or NOTHING).split("\n"), _MAX_OUTPUT_LINES, "line", "… and {}")
+        yield from (f"    {one_line(line)}" for line in lines)
     wrong = [item for item in mark.differences if item.got]
     unanswered = [item for item in mark.differences if not item.got]
     answer_label = "closest" if mark.is_closest_match else "got"
@@ -152,15 +162,21 @@ def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
         yield from _labelled("or" if index else "expected", text)
     yield from _labelled(answer_label, difference.got_text)
     yield from _labelled("unmatched", "\n".join(difference.unmatched))
-    yield from _labelled("why", "\n".join(difference.why))
+    yield from _labelled("why", "\n".join(_explanation(difference)), _MAX_SENTENCE_LENGTH)
 
 
-def _labelled(label: str, text: str) -> Iterator[str]:
+def _explanation(difference: Difference) -> list[str]:
+    """Return the sentences about the wrong answer, and then those about the expected one."""
+    lead = ["The expected answer comes about like this, in a correct run:"] if difference.reasons else []
+    return [*difference.why, *lead, *difference.reasons]
+
+
+def _labelled(label: str, text: str, limit: int = 500) -> Iterator[str]:
     """Yield the lines of a text, with a label before the first. Yield nothing for an empty text."""
     if not text:
         return
     for line in text.split("\n"):
-        yield f"    {label:10}{one_line(line)}"
+        yield f"    {label:10}{one_line(line, limit=limit)}"
         label = ""
 
 
@@ -215,7 +231,7 @@ def _test(result: CaseResult) -> dict[str, Any]:
                 "came": item.got or NOTHING,
                 "closest_match": shown.is_closest_match,
                 "unmatched": list(item.unmatched),
-                "why": list(item.why),
+                "why": _explanation(item),
             }
             for item in shown.differences
         ],

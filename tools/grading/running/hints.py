@@ -24,8 +24,9 @@ _FORKSERVER = re.compile(rb'/multiprocessing/(popen_)?forkserver\.py", line \d+,
 _PARENT_GONE = re.compile(rb'/multiprocessing/synchronize\.py", line \d+, in __setstate__\b')
 """A FileNotFoundError in a starting child, whose queue or lock has gone with its parent."""
 _FORKSERVER_HINT = (
-    "A process failed to start: since Python 3.14, multiprocessing doesn't fork by default. If the program relies on "
-    'fork, use an older Python, or call multiprocessing.set_start_method("fork") first.'
+    "Stderr has a traceback from the fork server of multiprocessing, which is the default since Python 3.14. Does the "
+    'program start processes outside `if __name__ == "__main__":`, or give them something that can\'t be pickled? '
+    'If it relies on fork, use an older Python, or call multiprocessing.set_start_method("fork") first.'
 )
 
 _DENIED = re.compile(rb"(?i)permission denied|EACCES|failed to map segment")
@@ -35,7 +36,7 @@ def sandbox_hint(result: RunResult, folder: Path, has_links: bool) -> str:
     """Name the difference that a failed run points to, or return "". It ran below *folder*."""
     output = result.stdout + result.full_stderr if result.status else result.full_stderr
     if _DENIED.search(output) and (noexec := noexec_problem(folder)):
-        return f"The likely cause is that {noexec}."
+        return f"No program can be executed in the run's folder, because {noexec}."
     if _SNAP.search(output):
         return _SNAP_HINT
     if _SOCKET_PATH.search(output):

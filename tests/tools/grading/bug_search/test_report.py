@@ -1,6 +1,7 @@
 """What the report prints about given runs."""
 
 import html
+import re
 from pathlib import Path
 
 import pytest
@@ -9,8 +10,10 @@ from tools.grading.bug_search.descriptions import describe, details
 from tools.grading.bug_search.finding import Finding
 from tools.grading.bug_search.report import SearchReport
 from tools.grading.bug_search.runner import evaluate
+from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
+from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.running.program import RunResult
 
 GET = "joinServer 0; joinClient 5 0; get 5 x"
@@ -119,13 +122,35 @@ def test_replay_keeps_an_edited_file(tmp_path: Path, name: str) -> None:
 
 def test_page_says_whether_the_latest_replay_passed(tmp_path: Path) -> None:
     report = SearchReport(tmp_path, "replay")
-    report.add_failure(finding(), "test")
-    report.add_pass(tmp_path / "a.txt")
+    report.add_failure(finding(RunResult(b"x:ERR_DEP\n", b"", "ended")), "test")
     report.add_pass(tmp_path / "a.txt")
     page = (tmp_path / "a.html").read_text()
-    assert page.count("replay of this script passed") == 1 and "signal 9" in page
+    assert page.count("Passed in the latest replay") == 2 and "violated" not in page and "x:ERR_DEP" in page
+    report.add_pass(tmp_path / "a.txt")
+    assert (tmp_path / "a.html").read_text() == page
     replayed(tmp_path / "a.txt", tmp_path)
-    assert "passed" not in (tmp_path / "a.html").read_text().replace(str(tmp_path), "")
+    assert not {"Passed", "earlier"} & {*re.findall(r"\w+", (tmp_path / "a.html").read_text())}
+
+
+@pytest.mark.parametrize(
+    ("failures", "title"), [([], "The latest search found no failure"), (["b"], "Not from the latest search")]
+)
+def test_search_marks_the_pages_of_earlier_runs(tmp_path: Path, failures: list[str], title: str) -> None:
+    for names in (["a", "b", "edited"], failures):
+        report = SearchReport(tmp_path, "replay")
+        for name in names:
+            report.add_failure(finding(name=name), "test")
+        (tmp_path / "edited.html").write_text("<h1>mine</h1>")
+        report.finish_search()
+    titles = [re.search("<h1>(.*)</h1>", page.read_text())[1] for page in sorted(tmp_path.glob("*.html"))]
+    assert titles == [title, "Crash in b" if failures else title, "mine"]
+
+
+def test_output_is_shown_if_no_answer_is_quoted() -> None:
+    found = finding(RunResult(b"x:ERR_DEP\n", b"", "ended"))
+    assert "Its output:" not in details(found)
+    withdrawn = found.trial._replace(mark=withdraw_if_unconfirmed(found.trial.mark, "b.txt"))
+    assert [*details(Finding(Kind.UNCLEAR, withdrawn))][-2:] == ["Its output:", "      x:ERR_DEP"]
 
 
 def test_summary_without_failures(tmp_path: Path) -> None:
@@ -136,7 +161,7 @@ def test_summary_without_failures(tmp_path: Path) -> None:
 
 
 def test_crash_after_a_wrong_output_is_mentioned() -> None:
-    _, _, *remarks = describe(finding(KILLED._replace(stdout=b"x:ERR_DEP\n")), "")
+    _, _, _, *remarks = describe(finding(KILLED._replace(stdout=b"x:ERR_DEP\n")), "")
     assert remarks == ["Also: Crash: It was killed by signal 9 (killed)."]
 
 

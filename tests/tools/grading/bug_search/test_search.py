@@ -270,7 +270,7 @@ def test_failure_that_never_recurs_is_called_a_race(
     with searching(report, '! mkdir "$1/ran" 2> /dev/null || kill -9 $$', str(tmp_path)) as search:
         search.run_suite([case("test", "joinServer 0")])
     printed = capsys.readouterr().out
-    assert "(reproduced 0 of 10 times)" in printed and "probably a race" in printed
+    assert "(reproduced 0 of 10 times)" in printed and "Is there a race" in printed
 
 
 @pytest.mark.long

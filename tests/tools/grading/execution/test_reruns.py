@@ -18,7 +18,8 @@ from tools.grading.execution.grader import Grader, run_once
 from tools.grading.execution.reruns import Reruns
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.guarantees import Kind
-from tools.grading.judging.marking import RERUN, RerunLimit
+from tools.grading.judging.marking import RerunLimit
+from tools.grading.judging.prefixes import RERUN
 from tools.grading.running.program import Limits
 from tools.grading.running.workers import Workers
 

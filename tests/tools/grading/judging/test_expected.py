@@ -201,13 +201,10 @@ def test_wrong_line_among_many_outputs(output: str, wrong: list[int], expected: 
 @pytest.mark.parametrize(
     ("answer", "why"),
     [
-        ("v0", "None of the client's servers had this value, or the client had already written or read a newer one."),
-        ("v9", "None of the client's servers had this value, or the client had already written or read a newer one."),
-        (
-            "ERR_KEY",
-            "ERR_KEY is correct only if the client has never written or read the key and its server has no value.",
-        ),
-        ("ERR_DEP", "ERR_DEP requires that the client has written or read a newer value than its servers have."),
+        ("v0", "client 5 wrote k = v1 in line 6, so it must not get an older value or ERR_KEY."),
+        ("v9", "no earlier put wrote that value to that key."),
+        ("ERR_KEY", "client 5 wrote k = v1 in line 6, so it must not get an older value or ERR_KEY."),
+        ("ERR_DEP", "after the put in line 6, when client 5 was connected only to server 0 (line 3), server 0 must"),
     ],
 )
 def test_explanation_with_several_correct_answers(answer: str, why: str) -> None:
@@ -215,7 +212,8 @@ def test_explanation_with_several_correct_answers(answer: str, why: str) -> None
         b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v0\nput 5 k v1\nstabilize\nput 6 k v2"
     )
     (difference,) = marked(f"k:{answer}\n".encode(), script=script + b"\nget 5 k").differences
-    assert (difference.expected, difference.why) == (("k:v1", "k:v2"), (why,))
+    assert difference.expected == ("k:v1", "k:v2")
+    assert difference.why[0].startswith(f"A correct store can't print k:{answer} here: {why}")
 
 
 @pytest.mark.long

@@ -26,7 +26,7 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
     output = "".join(f"x:{value}\n" for value in values.split()).encode()
     result = marked(output, script=(START + script).replace(", ", "\n").encode(), check="guarantees", **settings)
     assert result.share == result.correct == (not result.violations)
-    return [f"{violation.kind.value}: {violation.message}" for violation in result.violations]
+    return [f"{violation.kind.value}: {violation.message} {violation.hint}" for violation in result.violations]
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,9 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
         (
             "breakConnection 0 1, put 5 x a, get 6 x",
             "a",
-            "Partition Isolation: Client 6 read x = a in line 7: that value, written in line 6, crossed the link that "
-            "was broken in line 5.",
+            "Partition Isolation: Client 6 read x = a in line 7, but x = a was put in line 6, when client 5 was "
+            "connected only to server 0 (line 3), and no link has led from there to server 1 since (line 5). In line "
+            "7, client 6 was connected only to server 1 (line 4).",
         ),
         (MOVED, "a", "Read Your Writes: Client 5 wrote x = b in line 8, then read the older a in line 11."),
         (
@@ -65,30 +66,31 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
         (
             "put 5 x a, stabilize, printStore 1",
             "",
-            "Eventual Consistency: Server 1 had no x in line 7, but the stabilize in line 6 had to bring a (written in "
-            "line 5) to server 1.",
+            "Eventual Consistency: Line 7 printed no x for server 1, but x = a was put in line 5, when client 5 was "
+            "connected only to server 0 (line 3), and the stabilize in line 6 had to bring it to server 1.",
         ),
         (
             "put 5 x a, put 6 x b, stabilize, get 5 x, printStore 1",
             "a b",
-            "Eventual Consistency: After the stabilize in line 7, client 5 read x = a in line 8, but server 1 had "
-            "x = b in line 9.",
+            "Eventual Consistency: Client 5 read x = a in line 8, and line 9 printed x = b for server 1, but the "
+            "stabilize in line 7 had to make those answers agree.",
         ),
         (
             "put 5 x a, printStore 0",
             "",
-            "Write Retention: Server 0 had no x in line 6, but server 0 had accepted a (written in line 5).",
+            "Write Retention: Line 6 printed no x for server 0, but x = a was put in line 5, when client 5 was "
+            "connected only to server 0 (line 3), so server 0 must have it or a newer value.",
         ),
         (
             "put 5 x a, get 6 x",
             "ERR_DEP",
-            "Availability: Client 6 got ERR_DEP for x in line 6, although it had not written or read any value.",
+            "Availability: Client 6 got ERR_DEP for x in line 6, but client 6 had not written or read any value.",
         ),
         (
             "put 5 x a, get 5 x",
             "ERR_DEP",
-            "Availability: Client 5 got ERR_DEP for x in line 6, although after line 5 server 0 must have every write "
-            "that the client could depend on.",
+            "Availability: Client 5 got ERR_DEP for x in line 6, but after the put in line 5, when client 5 was "
+            "connected only to server 0 (line 3), server 0 must have every write that the client could depend on.",
         ),
     ],
     ids=lambda text: text.partition(":")[0][:20],
@@ -103,19 +105,19 @@ def test_violation_names_its_lines(script: str, values: str, message: str) -> No
 def test_durability_is_optional() -> None:
     assert violations(RESTARTED, "") == violations(RESTARTED, "a") == []
     (lost,) = violations(RESTARTED, "", durable=True)
-    assert lost.startswith("Durability: ") and "before the kill in line 7" in lost
+    assert lost.startswith("Durability: ") and "must survive the kill in line 7" in lost
 
 
 def test_client_cache_can_be_forbidden() -> None:
     assert violations(MOVED, "b") == violations(MOVED, "ERR_DEP", client_cache=False) == []
-    assert "came from a client cache" in violations(MOVED, "b", client_cache=False)[0]
+    assert "answer from a cache" in violations(MOVED, "b", client_cache=False)[0]
 
 
 @pytest.mark.parametrize(("access", "values"), [("put 5 x a", ""), ("put 6 x a, stabilize, get 5 x", "a")])
 def test_err_key_from_a_server_that_may_lack_the_key(access: str, values: str) -> None:
     script = f"{access}, joinServer 2, breakConnection 5 0, createConnection 5 2, get 5 x"
     (violation,) = violations(script, f"{values} ERR_KEY")
-    assert violation.startswith("ERR_KEY instead of ERR_DEP: ") and "print ERR_DEP here." in violation
+    assert violation.startswith("ERR_KEY instead of ERR_DEP: ") and "must get a value or ERR_DEP." in violation
     assert violations(script, f"{values} ERR_KEY", allow_err_key=True) == []
 
 

@@ -113,12 +113,12 @@ def test_feedback_names_the_lost_keys(check: str, writers: int, has_gossip: bool
         stores = [Random(number).sample(store, len(store)) for number, store in enumerate(stores)]
     result = marked(printed(stores), script=script, check=check)
     if check == "guarantees":  # The stores can be divided in several ways, so none is quoted.
-        ((server, key),) = re.findall(r"Server (\d) had no k(\d+) ", result.notes[0])
+        ((key, server),) = re.findall(r"printed no k(\d+) for server (\d)", result.notes[0])
         assert int(key) == lost[int(server)] and not result.differences
         return
     differences = result.differences
     assert [wrong.got.split() for wrong in differences] == stores[5:]
-    assert [re.findall(r"k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
+    assert [re.findall(r"leave out k(\d+)", str(wrong.why)) for wrong in differences] == [[f"{key:03}"] for key in lost]
 
 
 @pytest.mark.long

@@ -3,7 +3,8 @@
 import pytest
 from support.cases import CORRECT, case, marked
 
-from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
+from tools.grading.judging.findings import NO_VALUE_HINT, UNKNOWN_DATA_HINT
+from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.marking import mark
 from tools.grading.judging.verdict import check_run
 from tools.grading.running.program import RunResult
@@ -32,7 +33,7 @@ ONE_LINE = "At least one line is missing, extra or malformed. If only one line i
         (b"hello\n\na:red\nb=big\n", "It printed a line that is not an answer: output line 4 ('b=big')."),
         (b"a:big\n" + CORRECT[6:] + b"bye\n", "It printed a line that is not an answer: output line 7 ('bye')."),
         (CORRECT + b"A:red\n", "It printed a line that is not an answer: output line 7 ('A:red')."),
-        (CORRECT + b"old:value\n", f"('old:value'). The script has no key old; {UNKNOWN_DATA_HINT}"),
+        (CORRECT + b"old:value\n", "('old:value'). The script has no key old."),
         (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
         (CORRECT.replace(b"ERR_KEY", b"no key"), "'no key' is not ERR_KEY, ERR_DEP or a value from the script."),
     ],
@@ -56,17 +57,20 @@ def test_truncated_value() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "has_hint"),
+    ("words", "hint"),
     [
-        (b"NotFound KeyNotFound NOKEY NoSuchKey NoValue KeyError missing MissingKey absent unknown empty unset", False),
-        (b"RED re red1 v17 key found nothing2 notfoundland", True),
+        (
+            b"NotFound KeyNotFound NOKEY NoSuchKey NoValue KeyError missing MissingKey absent unknown empty unset",
+            NO_VALUE_HINT,
+        ),
+        (b"RED re red1 v17 key found nothing2 notfoundland", UNKNOWN_DATA_HINT),
     ],
     ids=["no value", "stale or altered"],
 )
-def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool) -> None:
+def test_word_for_no_value_suggests_no_earlier_run(words: bytes, hint: str) -> None:
     for word in words.split():
         (violation,) = marked(CORRECT.replace(b"ERR_KEY", word), check="guarantees").violations
-        assert (UNKNOWN_DATA_HINT in violation.message) == has_hint, word
+        assert violation.hint == hint, word
 
 
 def test_stale_answers_are_not_shifted_into_place() -> None:
@@ -104,7 +108,7 @@ def test_store_with_a_disputed_end_is_not_quoted() -> None:
     script = START + b"put 5 y b\nstabilize\nput 5 x a\nprintStore 1\nprintStore 1"
     result = marked(b"x:a\n", script=script, check="guarantees")
     assert [one.kind for one in result.violations] == [Kind.CONVERGENCE] and not result.differences
-    assert result.notes[0].startswith("Server 1 had no y in line 7") and result.notes[0].endswith("to server 1.")
+    assert result.notes[0].startswith("Line 7 printed no y for server 1") and result.notes[0].endswith("to server 1.")
 
 
 def test_key_that_either_store_may_lack_is_blamed_on_neither() -> None:
@@ -149,3 +153,10 @@ def test_stale_read_is_told_the_right_answers(settings: dict[str, bool], right: 
     script = b"put 5 x a\nput 5 y b\nput 5 x c\ncreateConnection 5 1\nbreakConnection 5 0\nget 5 x\nput 5 x d"
     (violation,) = marked(b"x:a\n", script=START + script, check="guarantees", **settings).violations
     assert violation.message.endswith(f"in line 9. After the earlier answers, {right} would have been right in line 9.")
+
+
+@pytest.mark.parametrize(("puts", "ending"), [(4, "x:v0 or x:ERR_KEY would"), (5, "x:v1 or one of 2 more would")])
+def test_single_other_right_answer_is_named(puts: int, ending: str) -> None:
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
+    script += b"".join(b"put 5 x v%d\n" % number for number in range(puts)) + b"get 6 x"
+    assert ending in marked(b"x:ERR_DEP", script=script, check="guarantees").violations[0].message

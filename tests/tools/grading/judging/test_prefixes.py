@@ -15,7 +15,8 @@ from support.ready_made import answers_of, ready_made
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import ALL_CORRECT, RERUN, Alignment, Mark, mark, summarize
+from tools.grading.judging.marking import ALL_CORRECT, Alignment, Mark, mark, summarize
+from tools.grading.judging.prefixes import RERUN
 from tools.grading.running.program import RunResult
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\n"

@@ -72,7 +72,7 @@ def test_witness_of_three_answers() -> None:
 def test_evidence_has_the_earlier_puts_and_the_needed_stabilizes() -> None:
     script = "stabilize, put 5 x a, put 5 x b, breakConnection 0 2, breakConnection 0 1, createConnection 0 1, "
     script += "breakConnection 1 2, stabilize, killServer 0, createConnection 1 2, stabilize, get 7 x, put 7 x a"
-    assert witness_of(script, "x:a").evidence == (8, 9, 14, 17)
+    assert witness_of(script, "x:a").evidence == (4, 6, 8, 9, 14, 16, 17)
 
 
 def rejection(case: Case, answers: Answers, lines: Collection[int], skipped: Collection[int] = ()) -> int:

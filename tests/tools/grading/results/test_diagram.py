@@ -52,10 +52,16 @@ def test_request_is_shown_only_if_the_client_has_one_server() -> None:
     script += b"get 6 a\nget 6 a\nget 5 a\nput 6 z z\nprintStore 1\nget 6 w"
     page = page_of(case(script, check="guarantees"), b"a:c\na:b\na:c\n", "time")
     assert answers_in(page) == ["get a → c", "get w", "printStore 1", "✗ b", "✗ c"]
-    assert "can't all be right." in page
+    assert "can't all be right. Later answers are not judged" in page
     assert len(re.findall(f'<line [^>]*stroke="{BLUE}"', page)) == 2 * (7 + 3)  # with the master's, and all replies
     assert len(re.findall(r">[^<]*\bz\b[^<]*</text>", page)) == 2  # at the master and the client
     assert "a:c or a:ERR_DEP would have been right in line 10." in page
+
+
+def test_caption_promises_only_the_marks_that_it_has() -> None:
+    page = page_of(case(START + b"get 5 a\nget 5 a", check="guarantees"), b"a:ERR_KEY\na:ERR_KEY\n")
+    assert answers_in(page) == ["get a → ERR_KEY", "✗ ERR_KEY"]
+    assert "✗ marks the first wrong one. Later answers are not judged, and may be wrong too." in page
 
 
 def test_no_diagram_if_daadkvs_fails_the_test() -> None:

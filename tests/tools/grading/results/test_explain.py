@@ -7,7 +7,7 @@ import pytest
 from support.cases import case as make_case
 
 from tools.grading.judging.allowed import Allowed
-from tools.grading.judging.marking import mark
+from tools.grading.judging.marking import Difference, mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.results.explain import explain, reference_timeline
 from tools.grading.running.program import RunResult
@@ -29,24 +29,26 @@ CONFLICT += "breakConnection 0 1\nput 5 k a\nput 6 k c\ncreateConnection 0 1\nst
 
 def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[tuple[str, ...]]:
     """Return the explanation of each difference."""
+    return [difference.why for difference in differences(folder, script, output, ending)]
+
+
+def differences(folder: Path, script: str, output: str, ending: str = "ended") -> tuple[Difference, ...]:
     (folder / "script.txt").write_text(script)
     (case,) = read_suite(folder).cases
-    return [difference.why for difference in mark(explain(case), RunResult(output.encode(), b"", ending)).differences]
+    return mark(explain(case), RunResult(output.encode(), b"", ending)).differences
 
 
 @pytest.mark.long
-def test_value_names_its_writer(tmp_path: Path) -> None:
-    (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:blue\n")
-    assert reasons == (
-        "Server 1 had red, written by client 5 in line 6.",
-        "This is a stale read: the last acknowledged put to a was blue (by client 5 in line 9).",
-        "Server 0 had that put. A network partition separated server 1 from that server.",
-    )
+def test_wrong_and_expected_answers_are_explained_apart(tmp_path: Path) -> None:
+    (leak,) = differences(tmp_path, STORES, "a:red\nb:big\na:blue\n")
+    assert leak.why[0].startswith("A correct store can't print a:blue here: a = blue was put in line 9, when client 5")
+    assert "no link between servers has led from there to server 1 since (line 8)" in leak.why[0]
+    assert leak.reasons == ("Client 6 asked server 1, which had red.", *PARTITIONED)
 
 
 @pytest.mark.long
 def test_only_differing_keys_are_explained(tmp_path: Path) -> None:
-    assert why(tmp_path, STORES, "a:blue\nb:big\na:red\n") == [PARTITIONED]
+    assert [one.reasons for one in differences(tmp_path, STORES, "a:blue\nb:big\na:red\n")] == [PARTITIONED]
     assert why(tmp_path, STORES, "b:big\na:red\na:red\n") == [
         ("These lines are correct, but a store must be sorted by key.",)
     ]
@@ -66,7 +68,7 @@ def test_reasons_of_an_expected_output(tmp_path: Path) -> None:
     assert [why[b"a"][:1] for why in reasons.values()] == [
         (),
         (missing + "1: stabilize had not run since.",),
-        ("Server 1 had no value for the key: ERR_KEY.",),
+        ("Client 6 asked server 1, which had no value for a.",),
         (missing + "2, which was cut off from the servers that had it.",),
         ("Client 5 wrote a = red in line 7; server 0 accepted it.",),
         (),
@@ -79,9 +81,27 @@ def test_guarantees_need_no_reasons() -> None:
     assert not explain(make_case(check="guarantees")).reasons
 
 
-def test_wrong_err_dep(tmp_path: Path) -> None:
-    (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:ERR_DEP\n")
-    assert reasons[0] == "ERR_DEP requires that the client has written or read a newer value than its servers have."
+@pytest.mark.parametrize(
+    ("script", "output", "rule"),
+    [
+        (
+            "put 5 k a, put 6 k b, stabilize, get 5 k",
+            "k:a",
+            "that value was put in line 5, and the later put in line 6",
+        ),
+        ("put 5 k a, put 5 j b, get 6 j, get 6 k", "j:b\nk:ERR_DEP", "ERR_DEP requires that the client has written"),
+    ],
+)
+def test_answer_that_only_daadkvs_rules_out(script: str, output: str, rule: str) -> None:
+    test = make_case((SERVERS + script.replace(", ", "\n")).encode())
+    (difference,) = mark(test, RunResult(output.encode(), b"", "ended")).differences
+    assert f" here: {rule}" in difference.why[0]
+
+
+def test_repeated_key_in_a_store() -> None:
+    test = make_case(b"joinServer 0\njoinClient 5 0\nput 5 a b\nput 5 c d\nput 5 c e\nprintStore 0")
+    (difference,) = mark(test, RunResult(b"a:b\nc:d\nc:e\n", b"", "ended")).differences
+    assert difference.why == ("A store must print only one line for each key.",)
 
 
 @pytest.mark.long
@@ -95,7 +115,7 @@ def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
     script = SERVERS + "put 5 a red\nget 5 a\nprintStore 1\nkillServer 0\nget 6 a\n"
     script = script.replace("put 5 a red", "breakConnection 0 1\nput 5 a red")
     assert why(tmp_path, script, "a:red\n", "time") == [
-        ("The store is empty here, but no later output shows that the program got this far.",),
+        ("A correct store is empty here, but no later output shows that the program got this far.",),
         (),
     ]
 
@@ -118,8 +138,8 @@ def test_invisible_differences_are_named(tmp_path: Path, got: str, difference: s
 def test_keys_that_look_alike(tmp_path: Path) -> None:
     first, second = (f"{'k' * 200}{end}" for end in "ab")
     script = f"{SERVERS}put 5 {first} v\nput 5 {second} v\nprintStore 0\n"
-    ((reason,),) = why(tmp_path, script, f"{first}:v\n")
-    assert "in line 6" in reason
+    (difference,) = differences(tmp_path, script, f"{first}:v\n")
+    assert "in line 6" in difference.why[0] and "in line 6" in difference.reasons[0]
 
 
 @pytest.mark.long
@@ -136,9 +156,8 @@ def test_intended_error_keeps_the_explanations() -> None:
 
 
 @pytest.mark.long
-def test_reason_cites_no_read_that_the_program_did_not_make() -> None:
+def test_read_of_the_correct_run_is_not_attributed_to_the_program() -> None:
     script = SERVERS + "breakConnection 0 1\njoinClient 7 0\nput 5 a b\nget 7 a\n"
     case = explain(make_case(f"{script}createConnection 7 1\nbreakConnection 7 0\nget 7 a".encode()))
-    for first, is_cited in ((b"a:b", True), (b"a:ERR_KEY", False), (b"hello\na:b", False)):
-        last = mark(case, RunResult(first + b"\na:ERR_KEY\n", b"", "ended")).differences[-1]
-        assert (last.line, "read a = b in line 8" in str(last.why)) == (11, is_cited)
+    last = mark(case, RunResult(b"a:ERR_KEY\na:ERR_KEY\n", b"", "ended")).differences[-1]
+    assert "read a = b in line 8" in last.reasons[0] and "line 8" not in str(last.why)

@@ -53,7 +53,7 @@ def test_answers_reasons_and_diagram(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "a:old\na:old\n"))
     assert "ann: 0 of 2 points" in text
     assert "1 hidden test counts as well: 0 of 1 points." in text and "secret" not in text
-    assert "Client 5 wrote a = new in line 7." in text
+    assert "Client 5 wrote a = new in line 7, so" in text
     assert "✗ old, not ERR_DEP" in text  # in the diagram
     assert "✗ printStore 0" in text
 
@@ -66,7 +66,7 @@ def test_diagram_shows_only_the_students_answers(tmp_path: Path) -> None:
     labels = [label.text for label in svg.iter("{http://www.w3.org/2000/svg}text")]
     assert labels.count("get x → mine") == 2 and "printStore 0: x:mine" in labels and "✗ ERR_DEP" in labels
     assert not re.search("(→|:|had) theirs|ERR_KEY", "\n".join(svg.itertext()))
-    assert "✗ marks the wrong ones" in text_of(path) and "y:ERR_KEY would have been right" in text_of(path)
+    assert "✗ marks the first wrong one" in text_of(path) and "y:ERR_KEY would have been right" in text_of(path)
 
 
 def test_pattern_is_suggested_only_to_the_teacher(tmp_path: Path) -> None:
