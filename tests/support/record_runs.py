@@ -20,6 +20,7 @@ from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
+from tools.grading.judging.verdict import describe_symptoms
 from tools.grading.record.attention import AttentionList
 from tools.grading.record.grading_run import GradingRun
 from tools.grading.record.marksheet import Marksheet
@@ -57,7 +58,8 @@ def judge(submission: Submission, test: Case) -> RecordedResult:
         submission = replace(submission, problem=quality, fault=_FAULTS[quality])
     elif quality == "silent":
         error = f'Traceback (most recent call last):\n  File "{owner}.py", line 1, in <module>\nImportError: grpc\n'
-        tests = [CaseResult(test, 1, (mark(test, RunResult(b"", error.encode(), "ended", 1)),), 0, has_answers=False)]
+        run = RunResult(b"", error.encode(), "ended", 1)
+        tests = [CaseResult(test, 1, (mark(test, run),), 0, False, symptoms=tuple(describe_symptoms(test, run)))]
     else:
         run = RunResult(b"a:b\n" * int(8 - 4 * SCORES[quality]), b"", "ended")
         tests = [CaseResult(test, 1, (mark(test, run),), 0)]

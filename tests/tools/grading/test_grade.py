@@ -128,8 +128,8 @@ def test_difference_is_explained(tests: Path) -> None:
     assert (difference["line"], difference["command"]) == (11, "get 5 a")
     assert (difference["expected"], difference["came"]) == (["a:ERR_DEP"], "a:old")
     why = " ".join(difference["why"])
-    assert "Client 5 wrote a = new in line 8." in why
-    assert "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp" in why
+    assert "can't print a:old here: client 5 wrote a = new in line 8" in why
+    assert "Client 5 asked server 1, which had old." in why.partition("in a correct run:")[2]
 
 
 @pytest.mark.long

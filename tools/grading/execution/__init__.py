@@ -4,5 +4,5 @@ grader  runs every submission on every test
 reruns  runs failed tests again, to locate their faults
 inputs  how a script is sent to a program
 
-May import: tools/grading/intake/, tools/grading/judging/, tools/grading/results/, tools/grading/running/.
+May import: base/, tools/grading/intake/, tools/grading/judging/, tools/grading/results/, tools/grading/running/.
 """
