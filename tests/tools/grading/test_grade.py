@@ -128,8 +128,8 @@ def test_difference_is_explained(tests: Path) -> None:
     assert (difference["line"], difference["command"]) == (11, "get 5 a")
     assert (difference["expected"], difference["came"]) == (["a:ERR_DEP"], "a:old")
     why = " ".join(difference["why"])
-    assert "Client 5 wrote a = new in line 8." in why
-    assert "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp" in why
+    assert "can't print a:old here: client 5 wrote a = new in line 8" in why
+    assert "Client 5 asked server 1, which had old." in why.partition("in a correct run:")[2]
 
 
 @pytest.mark.long
@@ -300,7 +300,7 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
     students = "rereads.py,101,\nright.py,102,\nAnn,103,\nJo,104,\n"
-    (tmp_path / "export.csv").write_text(f"Student,ID,Store (7)\nPoints Possible,,10.00\n{students}")
+    (tmp_path / "export.csv").write_text(f"Student,ID,Section,Store (7)\nPoints Possible,,,10.00\n{students}")
     (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
     launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"

@@ -7,11 +7,12 @@ is rerun, and all reruns of a submission share one time limit. judging/prefixes.
 from collections.abc import Generator, Hashable, Sequence
 from dataclasses import replace
 
+from base.system.display import printable
 from tools.grading.execution.inputs import input_of
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import Mark
+from tools.grading.judging.marking import Alignment, Mark, RerunLimit
 from tools.grading.judging.prefixes import PrefixSearch, ending_of
-from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
+from tools.grading.judging.withdrawal import checks_guarantees, withdraw_if_unconfirmed
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.grader_failures import diagnose, failure_of_run
 from tools.grading.running.program import Limits, RunResult
@@ -41,7 +42,7 @@ class Reruns:
             if run and run.ending != "time":
                 kind = _kind_of_failure(test.shown, run)
                 if kind in kinds:
-                    test = test.with_shown(test.shown._replace(rerun_skipped=True))
+                    test = test.with_shown(test.shown._replace(rerun_limit=RerunLimit.SKIPPED))
                 else:
                     kinds.add(kind)
                     case = test.case.with_pattern(submission.rules.pattern)
@@ -68,7 +69,8 @@ class Reruns:
         tests = []
         for test in self._tests:
             if search := self._searches.get(test.number):
-                test = test.with_shown(search.mark._replace(rerun_unfinished=test.number in self._unfinished))
+                limit = RerunLimit.OUT_OF_TIME if test.number in self._unfinished else None
+                test = test.with_shown(search.mark._replace(rerun_limit=limit))
             tests.append(test)
         return withdraw_if_misaligned(tests)
 
@@ -95,11 +97,29 @@ class Reruns:
 
 def withdraw_if_misaligned(tests: Sequence[CaseResult]) -> list[CaseResult]:
     """Withdraw a submission's unconfirmed findings, if one of its visible tests has missing or extra answers."""
-    is_misaligned = any(mark.is_misaligned for test in tests if not test.is_hidden for mark in test.marks)
-    if not is_misaligned:
+    misaligned = [test for test in tests if not test.is_hidden and any(map(_is_misaligned, test.marks))]
+    if not misaligned:
         return [*tests]
-    return [replace(test, marks=tuple(map(withdraw_if_unconfirmed, test.marks))) for test in tests]
+    results = []
+    for test in tests:
+        cause = _name_first(misaligned, beside=test)
+        results.append(replace(test, marks=tuple(withdraw_if_unconfirmed(mark, cause) for mark in test.marks)))
+    return results
+
+
+def _is_misaligned(mark: Mark) -> bool:
+    return mark.alignment is Alignment.MISALIGNED
+
+
+def _name_first(tests: Sequence[CaseResult], beside: CaseResult) -> str:
+    """Name the first of some tests that a student can see whenever they can see another."""
+    shown = [test for test in tests if test.case.settings.visibility in ("visible", beside.case.settings.visibility)]
+    first = min(shown, key=lambda test: test.number, default=None)
+    if first is None:
+        return "a test that may not be shown yet"
+    return "another run of this test" if first is beside else f"the test {printable(first.case.name, 200)}"
 
 
 def _kind_of_failure(mark: Mark, run: RunResult) -> Hashable:
-    return tuple(violation.kind for violation in mark.violations), mark.is_closest_match, ending_of(run)
+    has_closest_matches = mark.is_closest_match and not checks_guarantees(mark)
+    return tuple(violation.kind for violation in mark.violations), has_closest_matches, ending_of(run)

@@ -29,8 +29,6 @@ from tools.grading.running.software import shebang
 PROGRAMS = ("master", "master.py")
 """The default programs, in order of preference."""
 
-AMBIGUOUS = "the program is ambiguous"
-
 _BUILD_FILES = {
     "make": ("Makefile", "GNUmakefile"),
     "cmake": ("CMakeLists.txt",),
@@ -69,6 +67,8 @@ class Location(NamedTuple):
     """Reports which candidate was used, unless there was nothing else."""
     problem: str = ""
     """Why no candidate could be chosen."""
+    is_ambiguous: bool = False
+    """Whether the problem is that there are several."""
     doubts: tuple[str, ...] = ()
     """Why another program may be meant."""
 
@@ -110,7 +110,8 @@ class Locator:
             return Location(self.root, problem=next(iter(unseen), ""))
         names = self._names(candidates)
         if len(candidates) > 1:
-            return Location(self.root, problem=f"{AMBIGUOUS}: the candidates are {abbreviate(names)}")
+            problem = f"the program is ambiguous: the candidates are {abbreviate(names)}"
+            return Location(self.root, problem=problem, is_ambiguous=True)
         ((folder, path),) = candidates
         is_obvious = folder == self.root and (not any_name or len(visible_entries(folder)) == 1)
         deeper = [] if is_obvious else [one for level in levels for one in level]
@@ -236,5 +237,9 @@ def _programs(folder: Path) -> list[Path]:
     """List the files in a folder that look like programs."""
     entries = student_entries(folder)
     second_names = {folder / path.readlink() for path in entries if path.is_symlink()}
-    files = [path for path in entries if path.is_file() and path not in second_names]
-    return [path for path in files if path.suffix == ".py" or shebang(path) is not None or head(path, 4) == _ELF]
+    return [path for path in entries if path not in second_names and is_program(path)]
+
+
+def is_program(path: Path) -> bool:
+    """Check for a file that can be run without a setting. Raises OSError."""
+    return path.is_file() and (path.suffix == ".py" or shebang(path) is not None or head(path, 4) == _ELF)

@@ -36,13 +36,16 @@ from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.format_faults import name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import ALL_CORRECT, NOTHING, RERUN, Difference, Mark, is_correct
+from tools.grading.judging.marking import Alignment, Difference, Mark, is_correct
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.output_faults import check_output, is_valid
 from tools.grading.judging.withdrawal import checks_guarantees, withdraw, withdraw_if_unconfirmed
 from tools.grading.running.program import RunResult
 
 type Rerunning[Result] = Generator[Case, RunResult, Result]
+
+RERUN = "It was run again on the start of the script. "
+"""The start of each message about a rerun."""
 
 _REPETITIONS = 3
 _MAX_QUOTED = 3
@@ -90,13 +93,13 @@ class PrefixSearch:
         ends_output = self._runs[self._case.numbers.index(last) + 1].stdout == self._original.stdout
         may_be_incomplete = ends_output and self._case.commands[last].name == "printStore"
         if self._checks_guarantees and not may_be_incomplete:
-            self.mark = self.mark._replace(is_confirmed=True)
+            self.mark = self.mark._replace(alignment=Alignment.CONFIRMED)
         return True
 
     def _refute(self, line: int) -> Rerunning[None]:
         """Withdraw a finding that misquotes this line, unless further runs show that the program's output varies."""
         before = self.mark
-        self.mark = withdraw_if_unconfirmed(before._replace(is_misaligned=True))  # in case the time runs out
+        self.mark = withdraw_if_unconfirmed(before._replace(alignment=Alignment.MISALIGNED))  # if the time runs out
         if not (yield from self._always_prints_the_same(line)):
             self.mark = before
 
@@ -130,7 +133,7 @@ class PrefixSearch:
             return
         control = yield from self._run_instead_of(line)
         if ending_of(control) != ending and (yield from self._repeat(line, ending_of)):
-            self._add(Kind.CRASH, line, "it crashed. Without that line, it didn't.")
+            self._add(Kind.CRASH, line, "it crashed.", "Without that line, it didn't.")
 
     def _last_command(self, length: int) -> int:
         """Return the number of a prefix's last line, or 0 if it is empty or that line is no valid command."""
@@ -232,25 +235,26 @@ class PrefixSearch:
     def _report_wrong_format(self, line: int, printed: ParsedOutput, fault: str) -> None:
         """Name the line that *printed* a malformed answer. A finding about the guarantees assumed that none did."""
         if not _as_answer(self._case, line, printed).is_well_formed:
-            self.mark = self.mark._replace(is_misaligned=True)
+            self.mark = self.mark._replace(alignment=Alignment.MISALIGNED)
         if self._checks_guarantees:
             self.mark = withdraw(self.mark)
-        self._add(Kind.FORMAT, line, fault)
+        self._add(Kind.FORMAT, line, _describe_printed(printed), fault)
 
-    def _add(self, kind: Kind, line: int, result: str) -> None:
+    def _add(self, kind: Kind, line: int, result: str, detail: str) -> None:
         """Add a sentence about the last command of a prefix to the mark, and to its violation of this kind."""
         mark = self.mark
-        sentence = f"{RERUN}With {name_line(self._case, line)} added as the last command, {result}"
+        gist = f"With {name_line(self._case, line)} added as the last command, {result}"
+        sentence = f"{RERUN}{gist} {detail}"
         if self._checks_guarantees:
             old = next((one for one in mark.violations if one.kind is kind), RunViolation(kind, 0, ""))
-            found = old._replace(message=f"{sentence} {old.message}".strip(), lines=(line,))
+            found = old._replace(message=f"{sentence} {old.message}".strip(), gist=gist, lines=(line,))
             others = [one for one in mark.violations if one is not old]
             mark = mark._replace(violations=(*others, found) if kind is Kind.CRASH else (found, *others))
         if is_long(self._case):
             excerpt = {line: ""} | dict(mark.excerpt)
             mark = mark._replace(excerpt=tuple(sorted(excerpt.items())))
         notes = [*mark.notes]
-        notes.insert(1 if ALL_CORRECT in notes else 0, sentence)  # That note announces the others.
+        notes.insert(1 if mark.sole_fault else 0, sentence)  # Its first note announces the others.
         self.mark = mark._replace(notes=tuple(notes))
 
 
@@ -273,7 +277,7 @@ def _other_command(case: Case, line: int) -> bytes:
 
 def _is_as_quoted(printed: ParsedOutput, quote: Difference) -> bool:
     """Compare what a command printed with a quote. The quote also has the keys that a program has left out."""
-    quoted = [] if quote.got == NOTHING else from_text(quote.got).split(b"\n")
+    quoted = from_text(quote.got).split(b"\n") if quote.got else []
     if len(quoted) != len(printed.answers):
         return False
     pairs = zip(quoted, printed.answers, strict=True)
@@ -287,15 +291,17 @@ def _as_answer(case: Case, line: int, printed: ParsedOutput) -> Divisions:
 
 
 def _describe_wrong_format(case: Case, line: int, printed: ParsedOutput) -> str:
-    """Say what one command printed, and what is wrong with its format. Return "" if nothing is."""
+    """Say what is wrong with the format of what one command printed. Return "" if nothing is."""
     answer = _as_answer(case, line, printed)
     if printed.noise or not answer.is_well_formed:
-        reason = f"That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
-    elif not case.values.issuperset(value for _, value in answer.pairs):
-        reason = "That answer has a value that is not in the script."
-    else:
-        return ""
+        return f"That command must print {_DUE.get(case.commands[line].name, 'nothing')}."
+    if not case.values.issuperset(value for _, value in answer.pairs):
+        return "That answer has a value that is not in the script."
+    return ""
+
+
+def _describe_printed(printed: ParsedOutput) -> str:
     if not printed.raw:
-        return f"it printed nothing more. {reason}"
+        return "it printed nothing more."
     quoted = abridged([f"'{printable(text)}'" for text in printed.raw], _MAX_QUOTED, "line", mark="{}")
-    return f"it also printed {listed(quoted)}. {reason}"
+    return f"it also printed {listed(quoted)}."

@@ -14,9 +14,11 @@ from functools import partial
 from itertools import count
 from typing import Any
 
+from base.formats.omissions import abridged
 from base.system.display import listed, printable
 from tools.grading.judging.case import Case
-from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.marking import NOTHING, Difference, Mark, RerunLimit
 from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
 
 one_line = partial(printable, limit=500, ellipsis="…")
@@ -72,6 +74,10 @@ def with_titles(results: Sequence[SubmissionResult]) -> Iterator[tuple[str, Subm
 _MAX_DIFFERENCES = 5
 """How many wrong answers of a test are shown in detail."""
 
+_MAX_OUTPUT_LINES = 20
+
+_MAX_SENTENCE_LENGTH = 2_000
+
 
 def text(result: SubmissionResult) -> Iterator[str]:
     """Yield the terminal report for one submission."""
@@ -86,9 +92,9 @@ def text(result: SubmissionResult) -> Iterator[str]:
 
 def limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
     """Yield a sentence for each reason why the feedback on some of these runs may lack a line."""
-    if any(mark.rerun_skipped for mark in marks):
+    if any(mark.rerun_limit is RerunLimit.SKIPPED for mark in marks):
         yield "Start with the first failed test. Only the first of each kind of failure was rerun to locate its fault."
-    if any(mark.rerun_unfinished for mark in marks):
+    if any(mark.rerun_limit is RerunLimit.OUT_OF_TIME for mark in marks):
         yield "The time for reruns ran out, so the feedback may not name the failing command."
 
 
@@ -130,9 +136,13 @@ def failure_details(result: CaseResult) -> Iterator[str]:
     """Yield the lines that describe why a test failed. A test that passed may have notes too."""
     mark = result.shown
     for note in mark.notes:
-        yield one_line(note)
-    wrong = [item for item in mark.differences if item.got != NOTHING]
-    unanswered = [item for item in mark.differences if item.got == NOTHING]
+        yield one_line(note, limit=_MAX_SENTENCE_LENGTH)
+    if any(violation.kind is Kind.UNCLEAR for violation in mark.violations):  # It quotes no answer.
+        yield "its output:"
+        lines = abridged((mark.output.rstrip("\n") or NOTHING).split("\n"), _MAX_OUTPUT_LINES, "line", "… and {}")
+        yield from (f"    {one_line(line)}" for line in lines)
+    wrong = [item for item in mark.differences if item.got]
+    unanswered = [item for item in mark.differences if not item.got]
     answer_label = "closest" if mark.is_closest_match else "got"
     for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
         yield from _describe(difference, answer_label)
@@ -148,19 +158,25 @@ def _more_lines_have(number: int) -> str:
 
 def _describe(difference: Difference, answer_label: str) -> Iterator[str]:
     yield one_line(f"line {difference.line}: {difference.text}")
-    for index, text in enumerate(difference.expected):
+    for index, text in enumerate(difference.expected_texts):
         yield from _labelled("or" if index else "expected", text)
     yield from _labelled(answer_label, difference.got_text)
     yield from _labelled("unmatched", "\n".join(difference.unmatched))
-    yield from _labelled("why", "\n".join(difference.why))
+    yield from _labelled("why", "\n".join(_explanation(difference)), _MAX_SENTENCE_LENGTH)
 
 
-def _labelled(label: str, text: str) -> Iterator[str]:
+def _explanation(difference: Difference) -> list[str]:
+    """Return the sentences about the wrong answer, and then those about the expected one."""
+    lead = ["The expected answer comes about like this, in a correct run:"] if difference.reasons else []
+    return [*difference.why, *lead, *difference.reasons]
+
+
+def _labelled(label: str, text: str, limit: int = 500) -> Iterator[str]:
     """Yield the lines of a text, with a label before the first. Yield nothing for an empty text."""
     if not text:
         return
     for line in text.split("\n"):
-        yield f"    {label:10}{one_line(line)}"
+        yield f"    {label:10}{one_line(line, limit=limit)}"
         label = ""
 
 
@@ -211,11 +227,11 @@ def _test(result: CaseResult) -> dict[str, Any]:
             {
                 "line": item.line,
                 "command": item.text,
-                "expected": list(item.expected),
-                "came": item.got,
+                "expected": item.expected_texts,
+                "came": item.got or NOTHING,
                 "closest_match": shown.is_closest_match,
                 "unmatched": list(item.unmatched),
-                "why": list(item.why),
+                "why": _explanation(item),
             }
             for item in shown.differences
         ],

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
 from tools.grading.running.program import RunResult
@@ -24,6 +24,8 @@ class CaseResult:
     """Whether any run answered a get, rightly or wrongly. A record doesn't store this."""
     failed_runs: Mapping[Mark, RunResult] = field(default_factory=dict)
     """The run behind each failed mark, until the reruns begin."""
+    symptoms: tuple[str, ...] = ()
+    """If no run answered a get: what the first one did instead, without citing the script. It is not stored."""
 
     @property
     def correct_runs(self) -> int:
@@ -73,6 +75,7 @@ def combine_runs(case: Case, number: int, runs: Sequence[CaseResult]) -> CaseRes
         marks=tuple(mark for run in runs for mark in run.marks),
         seconds=round(sum(run.seconds for run in runs), 3),
         has_answers=any(run.has_answers for run in runs),
+        symptoms=runs[0].symptoms,
         failed_runs={mark: failed for run in runs for mark, failed in run.failed_runs.items()},
     )
 
@@ -104,6 +107,8 @@ class SubmissionResult:
     """The teacher's score, which takes the place of the tests'."""
     is_kept: bool = False
     """Whether the mark is an earlier one, because the latest work couldn't be judged."""
+    cause: Cause | None = None
+    """The cause of the `problem`."""
 
     @property
     def has_mark(self) -> bool:
@@ -174,6 +179,7 @@ def result_of(submission: Submission, tests: Sequence[CaseResult], cases: Sequen
         possible=total_points(cases),
         is_empty=bool(submission.problem) and submission.fault is Fault.EMPTY,
         advice=_advice_of(submission),
+        cause=submission.cause,
     )
 
 

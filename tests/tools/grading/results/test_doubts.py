@@ -7,11 +7,11 @@ import pytest
 from support import cases
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
-from tools.grading.execution.grader import has_answers
+from tools.grading.execution.grader import _mark_run
 from tools.grading.intake.submissions import Submission
-from tools.grading.judging.marking import RERUN, Mark, mark
+from tools.grading.judging.marking import Mark, mark
 from tools.grading.judging.suite import read_suite
-from tools.grading.results.doubts import concerns, doubt
+from tools.grading.results.doubts import Doubt, concerns, doubt
 from tools.grading.results.scoring import CaseResult
 from tools.grading.running.program import RunResult
 
@@ -19,8 +19,7 @@ ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
 
 
 def assess(run: RunResult, **settings: object) -> tuple[CaseResult, list[str]]:
-    case = cases.case(**settings)
-    result = CaseResult(case, 1, (mark(case, run),), 0, has_answers(case, run.stdout))
+    result = _mark_run(Submission("ann"), cases.case(**settings), run)
     return result, [*concerns(Submission("ann"), [result])]
 
 
@@ -49,7 +48,7 @@ def test_zero_for_correct_answers(run: RunResult, cause: str, settings: dict[str
 def test_points_lost_to_the_format(output: bytes, settings: dict[str, str]) -> None:
     result, (concern,) = assess(RunResult(output, b"", "ended"), **settings)
     assert result.score < 1
-    assert concern.startswith("only its output format was wrong in case") and result.shown.suggested_pattern in concern
+    assert concern.startswith("its output in case would be correct") and result.shown.suggested_pattern in concern
     assert assess(RunResult(output.replace(b"red", b"ERR_KEY", 1), b"", "ended"), **settings)[1] == []
 
 
@@ -96,7 +95,7 @@ def test_no_answer_is_no_mark(run: RunResult, is_doubtful: bool, settings: dict[
 
 def test_only_the_teacher_reads_the_error_of_a_hidden_test() -> None:
     result, (concern,) = assess(RunResult(b"", MISSING, "ended", 1), visibility="hidden")
-    assert "No module" in concern and "No module" not in doubt(Submission("ann"), [result])
+    assert "No module" in concern and "No module" not in doubt(Submission("ann"), [result]).text
 
 
 def test_suite_without_a_get_gives_a_mark() -> None:
@@ -114,7 +113,7 @@ def test_empty_store_does_not_confirm_a_guess() -> None:
 def test_failure_on_a_busy_machine(starved: bool) -> None:
     for ending in ("time", "ended"):
         _, found = assess(RunResult(b"a:red\n", b"", ending, starved=starved))
-        assert found == ["it failed case while the machine was busy, so grade it again"] * starved
+        assert found == ["it failed case while the machine was busy"] * starved
     assert assess(RunResult(cases.CORRECT, b"", "ended", starved=starved))[1] == []
 
 
@@ -135,7 +134,7 @@ def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
     results, _, attention = grade(tests, "--submissions", *folder.iterdir()).stdout.partition("Needs your attention:\n")
     assert results.count("1 of 1 points") == 2
     assert [line.partition(",")[0] for line in attention.splitlines()] == [
-        "  fake: it never started another process"
+        "  fake: no second process was seen in any run"
     ] * is_required
 
 
@@ -172,14 +171,14 @@ def test_doubt_about_the_program_withholds_only_a_partial_mark() -> None:
     submission = Submission("ann", doubts=("a/master.py was used, but it also has b/c/master.py",))
     right, _ = assess(RunResult(cases.CORRECT, b"", "ended"))
     wrong, _ = assess(RunResult(cases.CORRECT.replace(b"a:red", b"a:ERR_KEY", 1), b"", "ended"))
-    assert (doubt(submission, [right]), doubt(submission, [wrong])) == ("", submission.doubts[0])
+    assert (doubt(submission, [right]), doubt(submission, [wrong])) == (None, Doubt(submission.doubts[0]))
     assert [*concerns(submission, [right])] == [*concerns(submission, [wrong])] == [*submission.doubts]
 
 
 def test_missing_package_may_be_the_fault_of_the_setup() -> None:
     first_answer = cases.CORRECT.splitlines(keepends=True)[0]
     _, found = assess(RunResult(first_answer, b"ModuleNotFoundError: No module named 'grpc'\n", "ended"))
-    assert any(one.startswith("the setup may be at fault.") and "grpc" in one for one in found)
+    assert any(one.startswith("is the setup at fault") and "grpc" in one for one in found)
 
 
 def with_marks(*marks: Mark, has_answers: bool = True) -> CaseResult:
@@ -216,9 +215,8 @@ def test_mark_of_a_guessed_program_does_not_depend_on_the_number_of_wrong_answer
 def test_reason_for_no_mark_cites_no_line_of_the_script(stderr: bytes, status: int, reason: str) -> None:
     result, _ = assess(RunResult(b"", stderr, "ended", status), check="guarantees")
     assert "(get 5 " in str(result.shown.notes)
-    result = result.with_shown(result.shown._replace(notes=(f"{RERUN}It crashed.", *result.shown.notes)))
-    found = doubt(Submission("ann"), [result])
-    assert found.endswith(reason) and "(get 5 " not in found and RERUN not in found
+    found = doubt(Submission("ann"), [result]).text
+    assert found.endswith(reason) and "(get 5 " not in found
 
 
 def test_full_mark_confirms_a_guess() -> None:
@@ -227,10 +225,12 @@ def test_full_mark_confirms_a_guess() -> None:
 
 
 def test_silent_program_is_listed_with_its_first_error_and_the_guess() -> None:
-    tests = [with_marks(NONE._replace(notes=notes), has_answers=False) for notes in ((), ("It crashed.",))]
+    tests = [replace(with_marks(NONE, has_answers=False), symptoms=notes) for notes in ((), ("It crashed.",))]
     submission = Submission("ann", guess="a.py was used.")
     reason, guess = concerns(submission, tests)
-    assert reason == doubt(submission, tests) == "it answered no get. It crashed." and guess.endswith("a.py was used.")
+    assert reason == doubt(submission, tests).text == "it answered no get. It crashed." and guess.endswith(
+        "a.py was used."
+    )
 
 
 def test_concern_of_any_run_is_listed() -> None:
