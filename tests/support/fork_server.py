@@ -93,6 +93,10 @@ def main() -> None:
         sys.argv = sys.orig_argv[2:]
         sys.path.insert(0, os.getcwd())
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+    elif sys.orig_argv[1] == "-c":
+        sys.argv = ["-c", *sys.orig_argv[3:]]
+        sys.path.insert(0, "")
+        exec(sys.orig_argv[2], {"__name__": "__main__"})
     else:
         sys.argv = sys.orig_argv[1:]
         runpy.run_path(sys.argv[0], run_name="__main__")

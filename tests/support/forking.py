@@ -33,10 +33,11 @@ PIPE_BYTES = 1 << 16 if sys.platform == "linux" else select.PIPE_BUF
 """How much an empty pipe takes without blocking."""
 
 MASTER_MODULES = ("master", "server", "client", "watchdog")
+PROMPT_MODULES = ("control.console.interactive.prompt", "control.console.interactive.line_editor")
 
 FREE_VARIABLES = {
     *("PYTEST_CURRENT_TEST", "DAADKVS_PATIENCE", "TMPDIR", "PATH", "HOME", "TERM", "COLUMNS", "LINES"),
-    *("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY"),
+    *("NO_COLOR", "FORCE_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY"),
 }
 """Environment variables that no preloaded module reads on import, so that each fork may have its own."""
 
@@ -169,7 +170,7 @@ def _modules_of(argv: list[str], terminal: bool) -> Sequence[str]:
         return ()
     program = Path(argv[1])
     if program == ROOT / "master.py":
-        return (*MASTER_MODULES, "control.console.interactive.prompt") if terminal else MASTER_MODULES
+        return (*MASTER_MODULES, *PROMPT_MODULES) if terminal else MASTER_MODULES
     return (f"scripts.{program.stem}",) if program.parent == ROOT / "scripts" else ()
 
 

@@ -70,6 +70,7 @@ class Terminal:
         self.resize(ROWS, columns)
         self.screen = pyte.Screen(columns, ROWS)
         self._stream = pyte.ByteStream(self.screen)
+        self._row_texts: dict[int, str] = {}
         self.raw = b""
         variables = {name: value for name, value in os.environ.items() if name not in USER_VARIABLES}
         variables |= {"HOME": str(home), "TERM": term, **(environment or {})}
@@ -135,8 +136,12 @@ class Terminal:
         return self._row_text(self.screen.cursor.y)
 
     def _row_text(self, row: int) -> str:
-        cells = self.screen.buffer[row]
-        return "".join(cells[column].data for column in range(max(cells, default=-1) + 1)).rstrip()
+        if row in self.screen.dirty or row not in self._row_texts:
+            self.screen.dirty.discard(row)
+            cells = self.screen.buffer[row]
+            text = "".join(cells[column].data for column in range(max(cells, default=-1) + 1))
+            self._row_texts[row] = text.rstrip()
+        return self._row_texts[row]
 
     def read(self, seconds: float) -> bool:
         """Wait up to *seconds* for output. Return False if there was none."""
