@@ -33,6 +33,8 @@ Options = IgnoreUnexpectedEOF
 
 _OPENSSL_FILE = "/tmp/tls/openssl.cnf"
 
+_SETTINGS_FOLDER = "/tmp/home/.config/dask"
+
 _LOG = "/tmp/dask.log"
 
 _DASK = re.compile(r"\bdask (scheduler|worker|nanny)\b|multiprocessing\.(spawn|resource_tracker|forkserver)")
@@ -41,11 +43,17 @@ _WORKER = re.compile(r"^dask worker \[|multiprocessing\.spawn")
 
 
 @contextmanager
-def dask_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[LabDaskCluster]:
-    """Create a lab with a running Dask cluster. *others* are hosts outside the cluster. Raises LabError."""
+def dask_lab(workers: Iterable[str], others: Iterable[str] = (), settings: str = "") -> Iterator[LabDaskCluster]:
+    """Create a lab with a running Dask cluster. Raises LabError.
+
+    *others* are hosts outside the cluster, and *settings* is Dask's configuration on the head and the workers, in YAML.
+    """
     workers = [*workers]
     with Lab(["driver", "head", *workers, *others]) as lab:
         cluster = LabDaskCluster(lab, "head", workers, "driver")
+        for host in (cluster.head, *cluster.workers):
+            host.path(_SETTINGS_FOLDER).mkdir(parents=True)
+            host.path(f"{_SETTINGS_FOLDER}/lab.yaml").write_text(settings)
         cluster.start()
         yield cluster
 

@@ -61,22 +61,25 @@ def _program(name: str) -> str | None:
 
 
 @contextmanager
-def ssh_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[SshCluster]:
-    """Create a lab whose driver reaches the workers by ssh. *others* are hosts outside the cluster."""
+def ssh_lab(workers: Iterable[str], others: Iterable[str] = (), settings: str = "") -> Iterator[SshCluster]:
+    """Create a lab whose driver reaches the workers by ssh.
+
+    *others* are hosts outside the cluster, and *settings* are extra lines for each worker's sshd.
+    """
     workers = [*workers]
     with Lab(["driver", *workers, *others]) as lab:
-        yield SshCluster(lab, workers, "driver")
+        yield SshCluster(lab, workers, "driver", settings)
 
 
 class SshCluster(LabCluster):
     """Hosts with an sshd, and a driver whose user can reach them."""
 
-    def __init__(self, lab: Lab, workers: Iterable[str], driver: str) -> None:
+    def __init__(self, lab: Lab, workers: Iterable[str], driver: str, settings: str = "") -> None:
         super().__init__(lab, workers, driver)
         self.options = ["--hosts", ",".join(host.name for host in self.workers)]
         self._make_driver()
         for host in self.workers:
-            self.start_server(host)
+            self.start_server(host, settings)
         self.record_baseline()
 
     def _make_driver(self) -> None:

@@ -8,11 +8,13 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
+from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from scripts.dev.lab import LabHost, why_no_lab
 from scripts.dev.lab_cluster import LabCluster
 from scripts.dev.lab_dask import dask_lab
@@ -24,6 +26,22 @@ BACKENDS = ("ssh", "dask")
 
 WORKERS = ("alpha", "beta", "gamma")
 """The hosts for servers and clients. A lab also has "driver", "outsider" and, with Dask, "head"."""
+
+SSHD_SETTINGS = "KexAlgorithms curve25519-sha256\n"
+"""The default key exchange of OpenSSH 9 takes most of a login's CPU time."""
+
+DASK_SETTINGS = """
+distributed:
+  admin: {tick: {interval: 1s}, system-monitor: {interval: 10s}}
+  worker: {profile: {enabled: false}, memory: {monitor-interval: 10s}}
+"""
+"""With its default monitoring, an idle cluster takes a quarter of a core."""
+
+SSH_MODULES = ("master", "control.remote.agent", "control.remote.certificates", "control.remote.placement")
+DASK_MODULES = (
+    *("dask.__main__", "distributed.cli.dask_scheduler", "distributed.cli.dask_worker", "control.remote.dask_cluster"),
+    *("distributed.http.scheduler.info", "distributed.http.scheduler.prometheus", "distributed.http.worker.prometheus"),
+)
 
 
 def parametrize_backends(metafunc: pytest.Metafunc) -> None:
@@ -43,6 +61,7 @@ def needs_lab() -> None:
 def needs_dask_lab(needs_lab: None) -> None:
     """Skip the test if a lab with Dask is unavailable."""
     _need("distributed", "cryptography")
+    _compile(*SSH_MODULES, *DASK_MODULES)
 
 
 def _need(*packages: str) -> None:
@@ -50,27 +69,35 @@ def _need(*packages: str) -> None:
         pytest.skip(f"{' and '.join(missing)} not installed")
 
 
-def _cluster(backend: str) -> AbstractContextManager[LabCluster]:
-    _need("cryptography", *(["distributed"] if backend == "dask" else []))
-    if backend == "dask":
-        return dask_lab(WORKERS, ["outsider"])
+@cache
+def _compile(*modules: str) -> None:
+    """Cache the bytecode of these modules. The disk of a lab is read-only, so each process would compile them anew."""
+    subprocess.run([sys.executable, "-c", f"import {', '.join(modules)}"], cwd=ROOT, check=True, timeout=LIMIT_SECONDS)
 
+
+def _cluster(request: pytest.FixtureRequest) -> AbstractContextManager[LabCluster]:
+    if request.param == "dask":
+        request.getfixturevalue("needs_dask_lab")
+        return dask_lab(WORKERS, ["outsider"], DASK_SETTINGS)
+
+    _need("cryptography")
     if reason := why_no_ssh():
         pytest.skip(f"ssh is unavailable: {reason}")
-    return ssh_lab(WORKERS, ["outsider"])
+    _compile(*SSH_MODULES)
+    return ssh_lab(WORKERS, ["outsider"], SSHD_SETTINGS)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster(needs_lab: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
-    """Provide a shared cluster, which tests must leave as they found it."""
-    with _cluster(request.param) as cluster:
+    """Provide a cluster for a whole module, whose tests must leave it as they found it."""
+    with _cluster(request) as cluster:
         yield cluster
 
 
 @pytest.fixture
 def fresh_cluster(needs_lab: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """Provide a cluster that the test may break."""
-    with _cluster(request.param) as cluster:
+    with _cluster(request) as cluster:
         yield cluster
 
 
