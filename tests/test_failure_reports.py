@@ -1,16 +1,14 @@
 """What pytest reports after a mistake in the store, a test or a pair, tried in a small copy of the suite."""
 
-import os
 import re
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from support.nested_pytest import run_pytest
 from support.sources import copy_sources, copy_test_support, edit
 
-from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.dev.driver import ROOT
 
 pytestmark = pytest.mark.long
 
@@ -22,12 +20,6 @@ def project(tmp_path: Path) -> Path:
     copy_test_support(tmp_path)
     (tmp_path / "tests/test_mine.py").write_text("def test_mine(): ...")
     return tmp_path
-
-
-def run_pytest(project: Path, *arguments: str, **variables: str) -> tuple[int, str]:
-    command, environment = [sys.executable, "-m", "pytest", *arguments], os.environ | variables
-    done = subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS)
-    return done.returncode, done.stdout + done.stderr
 
 
 # -- a store that crashes ----------------------------------------------------------------------------------

@@ -9,6 +9,7 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
+from support.nested_pytest import run_pytest
 from support.sources import copy_sources, copy_test_support
 from support.stray_files import add_backups, add_hidden_files
 
@@ -44,8 +45,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     ],
 )
 def test_selection(project: Path, arguments: str, summary: str) -> None:
-    command = [sys.executable, "-m", "pytest", *arguments.split()]
-    printed = subprocess.run(command, cwd=project, capture_output=True, text=True).stdout
+    _, printed = run_pytest(project, *arguments.split())
     assert printed.splitlines()[-1].startswith(f"{summary} in "), printed
     assert ("--all adds" in printed) == ("deselected" in summary)
 
@@ -61,8 +61,7 @@ def run_pairs(commands: Path, files: dict[str, str], *options: str) -> tuple[set
     for name, text in files.items():
         (commands / name).parent.mkdir(parents=True, exist_ok=True)
         (commands / name).write_text(text, "latin-1")
-    command = [sys.executable, "-m", "pytest", "-rfEp", *options]
-    printed = subprocess.run(command, cwd=commands.parents[1], capture_output=True, text=True).stdout
+    _, printed = run_pytest(commands.parents[1], "-rfEp", *options)
     failed, passed = (
         {*re.findall(rf"(?m)^{word} tests/commands/(.*?)\.\w+::", printed)} for word in ("FAILED", "PASSED")
     )
