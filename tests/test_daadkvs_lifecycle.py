@@ -370,23 +370,29 @@ def test_forked_child_is_refused(daadkvs_run: Run) -> None:
     assert daadkvs_run.get(5, "colour").value == "red"
 
 
-@pytest.mark.parametrize("servers", [1, pytest.param(100, marks=pytest.mark.long, id="more than a pipe holds")])
+def deep(folder: Path) -> Path:
+    """Return a path of nearly the greatest length, which makes each warning about a store long: 3.7 kB on Linux."""
+    return folder.joinpath(*(os.pathconf(folder, "PC_PATH_MAX") - 200 - len(str(folder))) // 201 * ["d" * 200])
+
+
+@pytest.mark.parametrize("servers", [1, pytest.param(20, marks=pytest.mark.long, id="more than a pipe holds")])
 def test_close_keeps_the_last_warnings(tmp_path: Path, servers: int) -> None:
-    data = tmp_path.joinpath(*3 * ["d" * 200])
+    data = deep(tmp_path)
     with Run(data_dir=data, gossip_interval=0, trace=False) as run:
         for server in range(servers):
             run.join_server(server)
             shutil.rmtree(data / f"server-{server}")
     run.close()
+    assert all(str(data) in event.text for event in run.events)
     assert [(event.type, event.text.endswith("its store is lost")) for event in run.events] == servers * [
         ("warning", True)
     ]
 
 
-@pytest.mark.parametrize("servers", [1, pytest.param(200, marks=pytest.mark.long, id="more than a pipe holds")])
+@pytest.mark.parametrize("servers", [1, pytest.param(40, marks=pytest.mark.long, id="more than a pipe holds")])
 def test_close_in_the_middle_of_a_reply(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, servers: int) -> None:
     """The reply doesn't fit in the pipe, and isn't read until the master has been told to stop."""
-    data = tmp_path.joinpath(*3 * ["d" * 200])
+    data = deep(tmp_path)
     kill, signalled, closing = os.kill, threading.Event(), []
 
     def kill_and_notify(pid: int, signum: int) -> None:

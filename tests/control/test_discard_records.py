@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from support.batches import PADDING
+from support.incarnations import Folders
 from support.power_loss import PowerLossDisk
 
 from base.formats.wal import RecordKind, Scan
@@ -124,9 +125,9 @@ class TestRuns:
         assert run(JOIN + "printStore 1\n" + BATCH, f"--data-dir={data}").stdout == OLD
         assert store(data) == NEW
 
-    def test_recorded_id_is_not_issued_again(self, tmp_path: Path) -> None:
+    def test_recorded_id_is_not_issued_again(self, folders: Folders) -> None:
         """The store is ahead of the wall clock, so without DIR/clock the next id would be one of the recorded ones."""
-        data = tmp_path / "data"
+        data = folders.new()
         data.mkdir()
         (data / "clock").write_text(str(LARGEST_CLOCK // 2))
         store(data, BATCH)

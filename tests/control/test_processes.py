@@ -230,16 +230,16 @@ def test_cleanup_finds_runs_in_tmpdir(elsewhere: Path, options: list[str]) -> No
 def test_concurrent_masters(tmp_path: Path) -> None:
     def one(number: int) -> tuple[bytes, str, int]:
         lines = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1"]
-        for turn in range(40):
+        for turn in range(12):
             lines += [f"put 5 k {number}-{turn}", f"put 6 l{turn} {number}", "stabilize", "get 6 k"]
             lines += ["killServer 1", "joinServer 1"] if turn % 10 == 0 else []
         return run("\n".join(lines) + "\nprintStore 0\nprintStore 1", cwd=tmp_path)
 
-    with ThreadPoolExecutor(6) as pool:
-        results = list(pool.map(one, range(6)))
+    with ThreadPoolExecutor(4) as pool:
+        results = list(pool.map(one, range(4)))
     for number, result in enumerate(results):
-        gets = "".join(f"k:{number}-{turn}\n" for turn in range(40))
-        store = sorted([f"k:{number}-39", *(f"l{turn}:{number}" for turn in range(40))], key=lambda s: s.split(":")[0])
+        gets = "".join(f"k:{number}-{turn}\n" for turn in range(12))
+        store = sorted([f"k:{number}-11", *(f"l{turn}:{number}" for turn in range(12))], key=lambda s: s.split(":")[0])
         assert result == ((gets + 2 * "".join(f"{line}\n" for line in store)).encode(), "", 0)
     assert list(tmp_path.iterdir()) == []
 

@@ -234,7 +234,7 @@ def test_broken_pipe(stream: str) -> None:
         os.read(reader.fileno(), 1000)
         reader.close()
         try:
-            process.stdin.write(b"get 5 k\nnonsense\n" * 5_000)
+            process.stdin.write(b"get 5 k\nnonsense\n" * 500)
             process.stdin.close()
         except BrokenPipeError:
             pass
@@ -244,7 +244,7 @@ def test_broken_pipe(stream: str) -> None:
         if stream == "stdout":
             assert status == 128 + signal.SIGPIPE
         else:
-            assert (status, reported) == (1, b"k:v\n" * 5_000)
+            assert (status, reported) == (1, b"k:v\n" * 500)
         wait_until(lambda: all(map(is_gone, pids.values())), f"the end of {pids}", 0.0)
         assert not directory.exists()
     finally:

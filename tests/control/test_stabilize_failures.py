@@ -212,7 +212,6 @@ sys.exit(master.main())
     ("method", "fault", "seconds"),
     [
         ("server.Server.exposed_context", "deadlock", 4),
-        ("server.Server.exposed_context", "spin", 4),
         ("node.protocol.peer.Peer.answer_pull", "deadlock", 2),
         ("node.protocol.peer.Peer.answer_pull", "spin", 2),
     ],

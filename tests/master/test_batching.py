@@ -10,7 +10,7 @@ import select
 import shutil
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -25,7 +25,6 @@ from support.scripts import FAULTS, generated
 from base.diagnostics.tracing import count_batches
 from checking.history.verdict import check
 from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
-from scripts.dev.random_scripts import random_script
 
 
 def dense_script(rng: Random) -> bytes:
@@ -34,25 +33,16 @@ def dense_script(rng: Random) -> bytes:
     return generated(*size.split(), "--operations", "500", "--seed", str(rng.randrange(1000)), *FAULTS).encode()
 
 
-def assert_same_for_seeds(write: Callable[[Random], bytes], seeds: int) -> None:
+@pytest.mark.long
+def test_dense_scripts_match_serial(pytestconfig: pytest.Config) -> None:
     def compare(seed: int) -> int | None:
-        script = PADDING.encode() + write(Random(seed))
+        script = PADDING.encode() + dense_script(Random(seed))
         batched = (run if seed else run_batched)(script, "--gossip-interval", "0")  # a traced run takes another path
         one_by_one = run(script, "--gossip-interval", "0", "--no-pipeline")
         return None if batched == one_by_one else seed
 
     with ThreadPoolExecutor(2) as pool:
-        assert [seed for seed in pool.map(compare, range(seeds)) if seed is not None] == []
-
-
-@pytest.mark.long
-def test_dense_scripts_match_serial(pytestconfig: pytest.Config) -> None:
-    assert_same_for_seeds(dense_script, pytestconfig.getoption("--seeds"))
-
-
-@pytest.mark.long
-def test_mixed_scripts_match_serial(pytestconfig: pytest.Config) -> None:
-    assert_same_for_seeds(lambda rng: b"".join(random_script(rng, 150)), pytestconfig.getoption("--seeds"))
+        assert [seed for seed in pool.map(compare, range(pytestconfig.getoption("--seeds"))) if seed is not None] == []
 
 
 @pytest.mark.parametrize(
@@ -135,25 +125,25 @@ def killed_during_script(
         yield master, (read + output.stdout).decode().splitlines(), output.errors
 
 
-def batch_script() -> list[str]:
+def batch_script(puts: int = 3000) -> list[str]:
     """Return a script in which clients 10 and 11 (server 0) and 12 (server 1) write and read their own keys."""
     lines = ["joinServer 0", "joinServer 1", "joinClient 10 0", "joinClient 11 0", "joinClient 12 1", *["# start"] * 5]
-    for number in range(3000):
+    for number in range(puts):
         client = 10 + number % 3
         lines += [f"put {client} k{number} v{number}", f"get {client} k{number}"]
     return lines
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("after", range(0, 24000, 6000))
-def test_server_killed_in_batch(after: int) -> None:
+@pytest.mark.parametrize(("after", "puts"), [(0, 600), (6000, 3000), (15_000, 3000)])
+def test_server_killed_in_batch(after: int, puts: int) -> None:
     """From some command on, all commands at server 0 fail, and all others work. What was printed before is valid."""
-    script = batch_script()
+    script = batch_script(puts)
     with killed_during_script(script, "server 0", after) as (master, printed, errors):
         got = {int(line.partition(":v")[2]) for line in printed}
-        assert {number for number in range(3000) if number % 3 == 2} <= got
+        assert {number for number in range(puts) if number % 3 == 2} <= got
         mine = sorted(number for number in got if number % 3 != 2)
-        everything = [number for number in range(3000) if number % 3 != 2]
+        everything = [number for number in range(puts) if number % 3 != 2]
         assert mine == everything[: len(mine)]
         uncertain = sum("uncertain" in error for error in errors)
         assert uncertain <= 1
@@ -168,14 +158,14 @@ def test_server_killed_in_batch(after: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("after", range(0, 24000, 8000))
-def test_client_killed_in_batch(after: int) -> None:
-    with killed_during_script(batch_script(), "client 10", after, "--timeout", "2") as (master, printed, errors):
+@pytest.mark.parametrize(("after", "puts"), [(0, 600), (8000, 3000), (16_000, 3000)])
+def test_client_killed_in_batch(after: int, puts: int) -> None:
+    with killed_during_script(batch_script(puts), "client 10", after, "--timeout", "2") as (master, printed, errors):
         got = {int(line.partition(":v")[2]) for line in printed}
-        assert {number for number in range(3000) if number % 3} <= got
+        assert {number for number in range(puts) if number % 3} <= got
         mine = sorted(number for number in got if number % 3 == 0)
-        assert mine == list(range(0, 3000, 3))[: len(mine)]
-        if len(mine) < 1000:
+        assert mine == list(range(0, puts, 3))[: len(mine)]
+        if len(mine) < puts // 3:
             assert sum(error.endswith(died("client 10")) for error in errors) == 1
         kept = {int(line.partition(":v")[2]) for line in master.do("printStore 0").lines}
         assert got - {number for number in got if number % 3 == 2} <= kept

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from support.results import assert_errors, assert_silent
 
-from scripts.dev.driver import MasterProcess, run
+from scripts.dev.driver import run
 
 MIB = 1 << 20
 PAIR = "joinServer 0\njoinClient 5 0\n"
@@ -50,19 +50,6 @@ def test_key_limit() -> None:
     result = run(f"{PAIR}put 5 {key} v\nput 5 {key}k v\nget 5 {key}\nget 5 {key}k\n")
     assert_errors(result, [4, 6])
     assert result.stdout == f"{key}:v\n".encode()
-
-
-@pytest.mark.long
-def test_200_mib_line() -> None:
-    with MasterProcess() as master:
-        master.do(PAIR)
-        for _ in range(200):
-            assert master.process.stdin is not None
-            master.process.stdin.write(b"x" * MIB)
-        output = master.do("\nput 5 k v\nget 5 k")
-        assert output.lines == ["k:v"]
-        assert len(output.errors) == 1
-        assert len(output.errors[0]) < 200
 
 
 @pytest.mark.long

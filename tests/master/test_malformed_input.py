@@ -66,12 +66,14 @@ def test_valid_lines_run_between_garbage(options: tuple[str, ...]) -> None:
 @pytest.mark.long
 def test_endless_line_uses_bounded_memory() -> None:
     with MasterProcess() as master:
-        master.do("joinServer 0")
+        master.do("joinServer 0\njoinClient 5 0")
         before = memory(master.process.pid, "VmHWM")
         for _ in range(300):
-            master.send_raw(b"put 5 k " + b"x" * MIB)
+            master.process.stdin.write(b"put 5 k " + b"x" * MIB)
+        master.process.stdin.flush()
         grown = memory(master.process.pid, "VmHWM") - before
-        assert len(master.do("\nprintStore 0").errors) == 1
+        stdout, (error,) = master.do("\nput 5 k v\nget 5 k")
+        assert stdout == b"k:v\n" and len(error) < 200
         assert grown < 2.5 * grammar.MAX_LINE
 
 

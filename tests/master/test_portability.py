@@ -1,12 +1,11 @@
-"""The transcripts pass in a Python without Linux-only APIs, as some builds for Linux are."""
+"""A sample of the transcripts passes in a Python without Linux-only APIs, as some builds for Linux are."""
 
 import subprocess
 from pathlib import Path
 
 import pytest
-from support.command_pairs import COMMAND_FILES
 from support.elsewhere import environment
-from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
+from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, first_of_each_family
 
 from scripts.dev import driver
 from scripts.dev.driver import ROOT, MasterProcess
@@ -14,6 +13,9 @@ from scripts.dev.driver import ROOT, MasterProcess
 pytestmark = pytest.mark.long
 
 ALL_NINE = ROOT / "tests" / "commands" / "all-nine-commands.txt"
+
+SAMPLE = sorted({*first_of_each_family(TRANSCRIPTS).values(), *(one for one in TRANSCRIPTS if "frozen" in one.stem)})
+"""Timeouts and kills use the system most. .ci/emulated-macos runs all transcripts without those APIs."""
 
 
 @pytest.fixture(scope="module")
@@ -37,8 +39,6 @@ def test_master_starts(tmp_path: Path, python: Path, monkeypatch: pytest.MonkeyP
     assert_expected_output(ALL_NINE, OtherSystem(tmp_path / "data", python))
 
 
-@pytest.mark.parametrize(
-    "path", list(filter(uses_the_system_differently, TRANSCRIPTS + COMMAND_FILES)), ids=lambda path: path.stem
-)
+@pytest.mark.parametrize("path", SAMPLE, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
     assert_expected_output(path, OtherSystem(tmp_path / "data", python))

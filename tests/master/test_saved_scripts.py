@@ -56,13 +56,10 @@ def outcomes(script: bytes) -> bytes:
 
 @pytest.mark.long
 @pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
-def test_saved_script_runs(saved: bytes, tmp_path: Path) -> None:
-    """Check standard input, a file argument and `outcomes`."""
+def test_saved_script_runs(saved: bytes) -> None:
+    """Check standard input and `outcomes`. tests/test_every_reader.py has the other entry points."""
     piped = run(saved)
     assert (piped.stdout.decode(), piped.errors, piped.status) == (PRINTED, [], 0)
-    (tmp_path / "script.txt").write_bytes(saved)
-    named = run("", str(tmp_path / "script.txt"))
-    assert (named.stdout, named.errors, named.status) == (piped.stdout, [], 0)
     assert outcomes(saved) == outcomes(CLEAN.encode())
 
 

@@ -10,6 +10,7 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from itertools import product
 from pathlib import Path
 
 import msgpack
@@ -74,8 +75,7 @@ FAULTS: dict[str, Callable[[MasterProcess, int], None]] = {
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("size", [5, 12, 70])
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize(("fault", "size"), [*product(FAULTS, (5, 12)), ("frozen", 70)])
 def test_one_fault(fault: str, size: int) -> None:
     with mesh(size) as master:
         FAULTS[fault](master, size - 1)

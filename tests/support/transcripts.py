@@ -22,6 +22,11 @@ def uses_the_system_differently(path: Path) -> bool:
     return bool(re.search(rb"^(@|\+ |shapeConnection)|^killServer.*^joinServer", path.read_bytes(), re.M | re.S))
 
 
+def first_of_each_family(scripts: list[Path]) -> dict[str, Path]:
+    """Map the first word of the scripts' names to the first such script that `uses_the_system_differently`."""
+    return {path.stem.partition("-")[0]: path for path in reversed(scripts) if uses_the_system_differently(path)}
+
+
 def is_printed(line: bytes) -> bool:
     return line.startswith((b"> ", b"! ")) or line in (b">", b"!")
 

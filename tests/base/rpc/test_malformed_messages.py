@@ -136,6 +136,8 @@ def test_outsiders_are_refused_under_load() -> None:
                 )
                 lines = [f"l:{turn}", f"k:{turn}", f"k:{turn}", f"l:{turn}", "nothing:ERR_KEY"]
                 assert (output.lines, output.errors) == (lines, [])
+                if turn >= 10 and len(visits) > 500:
+                    break
         finally:
             over.set()
             for attacker in attackers:

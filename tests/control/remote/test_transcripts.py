@@ -1,7 +1,6 @@
 """Runs tests/transcripts/ and tests/commands/ on several hosts, where they must print the same bytes.
 
-By default one transcript of each family (the first word of its name) runs over ssh. With --hosts, all of them run with
-both ssh and Dask.
+By default a sample runs over ssh. With --hosts, all of them run with both ssh and Dask.
 """
 
 import shutil
@@ -12,7 +11,7 @@ from pathlib import Path
 import pytest
 from support.command_pairs import COMMAND_FILES
 from support.hosts import parametrize_backends
-from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
+from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, first_of_each_family
 
 from scripts.dev.driver import MasterProcess
 from scripts.dev.lab_cluster import LabCluster, LabMasterProcess
@@ -22,8 +21,10 @@ pytestmark = pytest.mark.long
 
 SCRIPTS = TRANSCRIPTS + COMMAND_FILES
 
-FEW = {path.stem.partition("-")[0]: path for path in reversed(SCRIPTS) if uses_the_system_differently(path)}.values()
-"""The first transcript of each family."""
+FEW = first_of_each_family(SCRIPTS)
+
+FAMILIES = ("all", "batches", "disk", "frozen", "gossip", "outside", "revival", "shapes")
+"""The families whose subject involves a host: its processes, its disk or its connections."""
 
 NUMBERS = count(1)
 
@@ -59,7 +60,7 @@ def backend(cluster: LabCluster) -> Iterator[ClusterBackend]:
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    paths = SCRIPTS if metafunc.config.getoption("--hosts") else sorted(FEW)
+    paths = SCRIPTS if metafunc.config.getoption("--hosts") else [FEW[family] for family in FAMILIES]
     metafunc.parametrize("path", paths, ids=[path.stem for path in paths])
     parametrize_backends(metafunc)
 

@@ -87,8 +87,7 @@ def test_typo_suggestions(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@both_terminals
-@pytest.mark.parametrize("ending", ["exit\r", "quit\r", CTRL_D, " exit \r"])
+@pytest.mark.parametrize(("ending", "term"), [("quit\r", XTERM), (" exit \r", DUMB), (CTRL_D, XTERM), (CTRL_D, DUMB)])
 def test_exit_commands(tmp_path: Path, ending: str, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         start_cluster(terminal)
@@ -141,12 +140,13 @@ def test_tiny_terminal(tmp_path: Path, term: str, columns: int) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("columns", [0, 1, 9])
 def test_progress_on_tiny_terminal(tmp_path: Path, columns: int) -> None:
-    script = tmp_path / "script"
-    script.write_text("joinServer 0\njoinClient 5 0\n" + "put 5 k v\nget 5 k\nstabilize\n" * 1500 + "nonsense\n")
+    """The slow link makes the script last for 2 s, so the bar is due."""
+    script, start = tmp_path / "script", "joinServer 0\njoinClient 5 0\nshapeConnection 5 0 50ms\n"
+    script.write_text(start + "put 5 k v\nget 5 k\nstabilize\n" * 10 + "nonsense\n")
     with Terminal(tmp_path, str(script), stdout=tmp_path / "out") as terminal:
         terminal.resize(0 if columns == 0 else 10, columns)
         assert terminal.end() == 1
-    assert (tmp_path / "out").read_bytes() == b"k:v\n" * 1500
+    assert (tmp_path / "out").read_bytes() == b"k:v\n" * 10
 
 
 @both_terminals

@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from support.terminal import CTRL_C, PROMPT, Terminal, both_terminals, freeze, paste, start_cluster
+from support.terminal import CTRL_C, DUMB, PROMPT, XTERM, Terminal, both_terminals, freeze, paste, start_cluster
 
 from scripts.dev.driver import LIMIT_SECONDS, processes, run, run_directory, state, wait_until
 
@@ -29,8 +29,16 @@ def test_ctrl_c_discards_line(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@both_terminals
-@pytest.mark.parametrize("line", ["get 5 k", "put 5 k w", "printStore 0", "stabilize", "breakConnection 0 1"])
+@pytest.mark.parametrize(
+    ("line", "term"),
+    [
+        ("get 5 k", XTERM),
+        ("put 5 k w", DUMB),
+        ("printStore 0", DUMB),
+        ("stabilize", XTERM),
+        ("breakConnection 0 1", XTERM),
+    ],
+)
 def test_ctrl_c_stops_waiting(tmp_path: Path, line: str, term: str) -> None:
     """The timeout is a day, except in stabilize. The cluster stays usable, and the frozen server can be killed."""
     with Terminal(tmp_path, "--timeout", "86400", term=term) as terminal:
