@@ -125,7 +125,8 @@ def outcomes(script):
 
 def replay(script):
     script.with_suffix(".out").write_text(PRINTED, "utf-8")
-    return daadkvs("test", script, "--master", f"{sys.executable} {ROOT / 'master.py'}", "--no-namespaces")
+    once = "--shrink-time=0"
+    return daadkvs("test", script, "--master", f"{sys.executable} {ROOT / 'master.py'}", "--no-namespaces", once)
 
 
 def grade(script):
