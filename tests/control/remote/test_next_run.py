@@ -1,8 +1,7 @@
 """After a fault on several hosts, the next run finds exactly the puts that the last one reported.
 
 A fault hits just after a log has grown, when a batch is most likely to be undecided. The seed fixes the script and the
-fault, but not the timing. `--seeds N` sets the number of runs over ssh. Dask starts the same agents, and
-gets half as many.
+fault, but not the timing. `--seeds N` sets the number of runs per backend.
 """
 
 import json
@@ -125,8 +124,7 @@ def test_next_run_finds_what_was_reported(
     fresh_cluster: LabCluster, tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:
     wrong, replies = {}, Counter()
-    seeds = pytestconfig.getoption("--seeds")
-    for seed in range(seeds if "--hosts" in fresh_cluster.options else max(len(FAULTS), seeds // 2)):
+    for seed in range(pytestconfig.getoption("--seeds")):
         scenario = Scenario(fresh_cluster, seed, tmp_path / f"output-{seed}")
         reported = scenario.first_run()
         replies.update(reported.values())
