@@ -27,6 +27,7 @@ from subprocess import DEVNULL, PIPE
 from typing import Any
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from scripts.subcommands import PROGRAMS
 from support import fork_server
 
 PIPE_BYTES = 1 << 16 if sys.platform == "linux" else select.PIPE_BUF
@@ -170,6 +171,8 @@ def _modules_of(argv: list[str], terminal: bool) -> Sequence[str]:
     program = Path(argv[1])
     if program == ROOT / "master.py":
         return (*MASTER_MODULES, "control.console.interactive.prompt") if terminal else MASTER_MODULES
+    if program == ROOT / "scripts" / "subcommands.py" and argv[2:] and argv[2] in PROGRAMS.keys() - {"run"}:
+        program = program.with_stem(argv[2])
     return (f"scripts.{program.stem}",) if program.parent == ROOT / "scripts" else ()
 
 
