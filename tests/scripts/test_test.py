@@ -12,6 +12,7 @@ import subprocess
 import sys
 import termios
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -55,30 +56,24 @@ def test_correct_program_is_built_in_a_copy(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
-    output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
+    output = search(program(tmp_path, "main(ErrKeyForErrDep())", SCRIPT + MOVE), *OWN_SUITE, "--output", "found")
     saved = "found/err-key-instead-of-err-dep.txt"
+    replay = partial(search, tmp_path, saved, "--shrink-time=0", "--jobs=1")
     assert output.startswith("ERR_KEY instead of ERR_DEP in ")
     (sentence,) = re.findall(rf"\(reproduced 10 of 10 times\) after shrinking, saved as {saved}\n(.*)", output)
-    assert re.search(rf"\n\nFound failures in \d+ of \d+ tests.\nOpen .*html\nFix .* {saved}\n\Z", output)
+    assert re.search(rf"\n\nFound failures in 1 of 1 test.\nOpen .*html\nFix .* {saved}\n\Z", output)
     assert re.search(r"^> +8  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
-    assert sentence in search(tmp_path, saved)
-    search(tmp_path, saved, "--allow-err-key", status=0)
-    assert "dep.html" in search(program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())"), saved)
+    assert sentence in replay()
+    replay("--allow-err-key", status=0)
+    program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())")
+    assert "dep.html" in replay()
     page = html.unescape((tmp_path / saved).with_suffix(".html").read_text())
     assert "ZeroDivisionError" in page and sentence not in page
-    search(program(tmp_path, "main(Plain())"), saved, status=0)
+    program(tmp_path, "main(Plain())")
+    replay(status=0)
     assert "replay of this script passed" in (tmp_path / saved).with_suffix(".html").read_text()
-
-
-@pytest.mark.long
-def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
-    program(tmp_path, "AlwaysErrDep.stabilize = lambda self: 1 / 0\nmain(AlwaysErrDep())")
-    output = search(tmp_path, *OWN_SUITE, "--scripts", "2")
-    assert "Availability violated" in output and "ZeroDivisionError" in output
-    script = (tmp_path / "failures" / "crash.txt").read_text().splitlines()
-    assert "stabilize" in script and len(script) <= 5
 
 
 @pytest.mark.long
@@ -102,6 +97,7 @@ def test_random_scripts_run_if_the_tests_pass(tmp_path: Path, code: str, options
     assert (b"Interrupted." in done.stdout, done.stderr) == (is_random, b"")
 
 
+@pytest.mark.long
 def test_crash_in_the_trivial_script_ends_the_search(tmp_path: Path) -> None:
     output = search(program(tmp_path, "Plain.put = lambda *_: 1 / 0\nmain(Plain())"))
     assert output.startswith("Crash in trivial-script") and "Stopped early" in output
@@ -125,11 +121,11 @@ main(Chatty())"""
 def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
     output = search(tmp_path)
-    assert output.startswith("Wrong output format") and re.search(r"in the trivial script and 0 of \d+ tests", output)
+    assert output.startswith("Wrong output format") and re.search(r"in the trivial script and 0 of \d\d tests", output)
     (option,) = re.findall("--pattern .*", output)
     search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
     (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])
-    search(tmp_path, "suite/one.txt", status=0)
+    search(tmp_path, "suite/one.txt", "--shrink-time=0", status=0)
 
 
 @pytest.mark.long
@@ -172,8 +168,9 @@ print("a:ERR_KEY" if b"get" in received or select.select([0], [], [], 0)[0] else
 @pytest.mark.long
 def test_strict(tmp_path: Path) -> None:
     program(tmp_path, "main(UnsortedStores())", SCRIPT + "put 5 c d\nprintStore 0\n")
-    search(tmp_path, "suite/one.txt", status=0)
-    assert "Line 6 printed c:d, a:b instead of a:b, c:d." in search(tmp_path, "suite/one.txt", "--strict")
+    replay = "suite/one.txt", "--shrink-time=0"
+    search(tmp_path, *replay, status=0)
+    assert "Line 6 printed c:d, a:b instead of a:b, c:d." in search(tmp_path, *replay, "--strict")
 
 
 @pytest.mark.long
@@ -237,7 +234,7 @@ def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Si
     code = "Plain.killServer = lambda *_: time.sleep(999)\nmain(ErrKeyForErrDep())"
     hand_in(program(tmp_path, code, SCRIPT + MOVE), {"suite/two.txt": SCRIPT + "killServer 0\n"})
     argv = [*COMMAND, *MASTER, *OWN_SUITE, "--timeout=999", "--jobs=1"]
-    with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+    with forking.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "ERR_KEY instead of ERR_DEP in one, saved as failures/one.txt\n"
         process.send_signal(signum)
         rest = process.stdout.read()

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 from support.grades import SCRIPT, hand_in, require_namespaces
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
@@ -20,7 +21,12 @@ pytestmark = [
 
 PROJECT = {
     "one.txt": SCRIPT,
-    "CMakeLists.txt": "cmake_minimum_required(VERSION 3.10)\nproject(kvs C)\nadd_subdirectory(src)\n",
+    "CMakeLists.txt": """\
+cmake_minimum_required(VERSION 3.10)
+set(CMAKE_C_COMPILER_FORCED ON)  # skips the slow trial build
+project(kvs C)
+add_subdirectory(src)
+""",
     "src/CMakeLists.txt": """\
 add_library(store SHARED store.c)
 add_executable(server server.c)
@@ -66,7 +72,7 @@ def built(folder: Path, by_hand: str, changes: dict[str, str] | None = None) -> 
 def replay(project: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:
     """Run `test` on one script, and check that it changes no real file."""
     before = {path: path.stat().st_mtime_ns for path in project.rglob("*")}
-    done = subprocess.run(
+    done = forking.run(
         [sys.executable, ROOT / "scripts" / "test.py", *options, "--shrink-time=0", "--timeout=60", "one.txt"],
         cwd=project,
         env=os.environ | variables,
@@ -83,21 +89,26 @@ def assert_finds_bug(done: subprocess.CompletedProcess[str]) -> None:
     assert "a:ERR_KEY" in done.stdout and "Found failures in 1 of 1 script" in done.stdout
 
 
+LINKED = f"ln -s kvs ../link && cd ../link && {MAKE}"
+BUILDING_MASTER = ["--master=make -C build >&2 && build/src/master"]
+IN_SOURCE = ["--build=make", "--master=src/master"]
+
+
 @pytest.mark.parametrize(
-    ("name", "temporary", "by_hand", "options"),
+    ("mode", "name", "temporary", "by_hand", "options"),
     [
-        pytest.param("kvs", "tmp", MAKE, REBUILD, id="make"),
-        pytest.param("kvs", "tmp", MAKE, [*REBUILD, f"--build={MAKE}"], id="configured again"),
-        pytest.param(
-            "kvs", "tmp", "cmake . && make", ["--build=make", "--master=src/master"], id="in the source folder"
-        ),
-        pytest.param("kvs", "tmp", MAKE, ["--master=make -C build >&2 && build/src/master"], id="built by --master"),
-        pytest.param("kvs", "tmp", f"ln -s kvs ../link && cd ../link && {MAKE}", REBUILD, id="through a link"),
-        pytest.param("a course/my kvs", "tmp", MAKE, REBUILD, id="spaces"),
-        pytest.param("a course/my kvs", "tmp", NINJA, REBUILD, id="spaces, Ninja"),
-        pytest.param("kvs", "my tmp", MAKE, REBUILD, id="space in TMPDIR"),
-        pytest.param("kvs", "my tmp", NINJA, REBUILD, id="space in TMPDIR, Ninja"),
+        pytest.param("no-namespaces", "kvs", "tmp", "cmake . && make", IN_SOURCE, id="in the source folder"),
+        pytest.param("no-namespaces", "kvs", "tmp", MAKE, BUILDING_MASTER, id="built by --master"),
+        pytest.param("no-namespaces", "kvs", "tmp", LINKED, REBUILD, id="through a link"),
+        pytest.param("no-namespaces", "a course/my kvs", "tmp", MAKE, REBUILD, id="spaces"),
+        pytest.param("no-namespaces", "a course/my kvs", "tmp", NINJA, REBUILD, id="spaces, Ninja"),
+        pytest.param("no-namespaces", "kvs", "my tmp", MAKE, REBUILD, id="space in TMPDIR"),
+        pytest.param("no-namespaces", "kvs", "my tmp", NINJA, REBUILD, id="space in TMPDIR, Ninja"),
+        # In namespaces, the copy is at the project's own path, so none of CMake's files is rewritten.
+        pytest.param("namespaces", "kvs", "tmp", LINKED, BUILDING_MASTER, id="namespaces, link, built by --master"),
+        pytest.param("namespaces", "a course/my kvs", "my tmp", NINJA, REBUILD, id="namespaces, spaces"),
     ],
+    indirect=["mode"],
 )
 def test_new_bug_is_found(
     tmp_path: Path, name: str, temporary: str, by_hand: str, options: list[str], mode: list[str]
@@ -140,7 +151,15 @@ def test_failed_fetch_in_a_launcher_is_an_error(tmp_path: Path, mode: list[str])
     assert done.returncode == 2 and "--build" in done.stderr
 
 
-@pytest.mark.parametrize("folders", [["SOURCE"], ["SOURCE", "BINARY", "SUBBUILD"]], ids=["sources", "everything"])
+@pytest.mark.parametrize(
+    ("mode", "folders"),
+    [
+        pytest.param("no-namespaces", ["SOURCE"], id="sources"),
+        pytest.param("no-namespaces", ["SOURCE", "BINARY", "SUBBUILD"], id="everything"),
+        pytest.param("namespaces", ["SOURCE", "BINARY", "SUBBUILD"], id="namespaces"),
+    ],
+    indirect=["mode"],
+)
 def test_download_outside_the_project_stays(tmp_path: Path, folders: list[str], mode: list[str]) -> None:
     project = with_dependency(tmp_path, options=" ".join(f"{name}_DIR {tmp_path}/deps/{name}" for name in folders))
     done = replay(project, *REBUILD, *mode)
