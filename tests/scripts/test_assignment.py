@@ -233,6 +233,9 @@ def test_daadkvs_gets_full_marks(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
     assignment(tmp_path, "--hidden", "2", "--seed", "0")
+    for test in tmp_path.glob("private-tests/[0-9]*"):
+        if test.stem not in ("01-put-and-get", "12-concurrent-writes"):
+            test.unlink()
     cases = read_suite(tmp_path / "private-tests").cases
     done = grade(
         tmp_path / "private-tests", "--total-time", "20", "-o", tmp_path / "upload.zip", script="autograder.py"

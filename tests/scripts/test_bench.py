@@ -5,13 +5,14 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from scripts.bench import Calibration, calibrate, warning
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from scripts.dev.comparison import compare
 from scripts.dev.driver import ROOT
 from scripts.dev.measure import cpu_seconds
-from scripts.dev.tool_benchmarks import SHAPES, measure_shape
+from scripts.dev.tool_benchmarks import SHAPES, Shape, measure_shape
 
 pytestmark = pytest.mark.long
 
@@ -55,10 +56,12 @@ def test_cpu_time_of_new_process() -> None:
 @pytest.mark.parametrize("tool", SHAPES)
 def test_tools_accept_their_shapes(tool) -> None:
     for shape in SHAPES[tool]:
-        small = shape._replace(size=10)
-        assert all(row.ratio > 0 for row in measure_shape(tool, small, times=1))
-    with pytest.raises(RuntimeError, match="the exit status is"):
-        measure_shape(tool, small._replace(status=7), times=1)
+        assert all(row.ratio > 0 for row in measure_shape(tool, shape._replace(size=5), times=1))
+
+
+def test_failing_tool_is_not_measured() -> None:
+    with pytest.raises(RuntimeError, match="the exit status is 1, not 0"):
+        measure_shape("false", Shape("nothing", lambda *_: ["false"], size=0, yardsticks=1))
 
 
 def test_comparison() -> None:
@@ -74,11 +77,10 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
     silent.write_text("#!/bin/sh\ncat > /dev/null\n")
     silent.chmod(0o755)
     assert next(compare(str(silent), runs=1)).note == "different output"
-    for command, note in (("false", "exit status 1"), (str(tmp_path / "none"), "No such file")):
-        first, *_, gets = compare(command, runs=1)
-        assert first.theirs is None
-        assert note in first.note
-        assert gets.theirs is None
+    missing = next(compare(str(tmp_path / "none"), runs=1))
+    assert missing.theirs is None and "No such file" in missing.note
+    first, *_, gets = compare("false", runs=1)
+    assert (first.theirs, first.note, gets.theirs) == (None, "exit status 1", None)
 
 
 @pytest.mark.parametrize(
@@ -92,6 +94,6 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
 )
 def test_usage_errors(arguments, error) -> None:
     command = [sys.executable, str(ROOT / "scripts" / "bench.py"), *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    done = forking.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 2
     assert error in done.stderr

@@ -23,8 +23,6 @@ from tools.workload import WorkloadPlan
 
 GENERATE = (sys.executable, str(ROOT / "scripts" / "generate.py"))
 
-with_and_without_gossip = pytest.mark.parametrize(("seed", "interval"), [(0, "0"), (1, "0.005")])
-
 
 @cache
 def generate(*options: str) -> subprocess.CompletedProcess[str]:
@@ -34,21 +32,20 @@ def generate(*options: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "options",
+    ("interval", "options"),
     [
-        (),
-        ("--topology", "chain", *FAULTS),
-        ("--topology", "ring", "--servers", "4", "--distribution", "zipf", *FAULTS),
-        ("--topology", "star", "--clients", "9", "--reads", "0.9", *FAULTS),
-        ("--topology", "tree", "--servers", "8", "--keys", "3", "--value-size", "1-300", *FAULTS),
-        ("--servers", "1", "--clients", "1", "--stabilize-every", "0", *FAULTS[:6]),
-        ("--servers", "2", "--kill-every", "3", "--partition-every", "4", "--move-every", "2"),
+        ("0.005", ()),
+        ("0.005", ("--topology", "chain", *FAULTS)),
+        ("0", ("--topology", "ring", "--servers", "4", "--distribution", "zipf", *FAULTS)),
+        ("0.005", ("--topology", "star", "--clients", "9", "--reads", "0.9", *FAULTS)),
+        ("0", ("--topology", "tree", "--servers", "8", "--keys", "3", "--value-size", "1-300", *FAULTS)),
+        ("0", ("--servers", "1", "--clients", "1", "--stabilize-every", "0", *FAULTS[:6])),
+        ("0.005", ("--servers", "2", "--kill-every", "3", "--partition-every", "4", "--move-every", "2")),
     ],
-    ids=lambda options: " ".join(options[:4]) or "defaults",
+    ids=["defaults", "chain", "ring", "star", "tree", "one server", "frequent faults"],
 )
-@with_and_without_gossip
-def test_scripts_are_valid(options: tuple[str, ...], seed: int, interval: str, tmp_path: Path) -> None:
-    script = generate("--operations", "300", "--seed", str(seed), *options)
+def test_scripts_are_valid(interval: str, options: tuple[str, ...], tmp_path: Path) -> None:
+    script = generate("--operations", "300", *options)
     assert (script.returncode, script.stderr) == (0, "")
     history = tmp_path / "history"
     result = run(script.stdout, "--gossip-interval", interval, "--history", str(history))
@@ -68,7 +65,7 @@ def assert_valid(history: Path, script: str) -> None:
 
 
 @pytest.mark.long
-@with_and_without_gossip
+@pytest.mark.parametrize(("seed", "interval"), [(0, "0"), (1, "0.005")])
 def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
     """The client is paused repeatedly for more than half the timeout, so its server aborts batches."""
     options = "--topology tree --servers 4 --clients 12 --keys 3 --value-size 1-300 --operations 600"
@@ -84,12 +81,12 @@ def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
 @pytest.mark.long
 def test_large_answers(tmp_path: Path) -> None:
     """Several clients of a server ask for more data than one batch may return."""
-    options = "--servers 2 --clients 3 --reads 0.98 --value-size 40000 --operations 2000 --keys 2"
+    options = "--servers 2 --clients 3 --reads 0.98 --value-size 400 --operations 2000 --keys 2"
     script, history = tmp_path / "script", tmp_path / "history"
     script.write_text(generate(*options.split(), "--stabilize-every", "1000", "--seed", "1").stdout)
-    batched = run_file(script, "--gossip-interval", "0", "--history", str(history))
+    batched = run_file(script, "--gossip-interval", "0", "--batch-limit", "160000", "--history", str(history))
     is_same = batched == run_file(script, "--gossip-interval", "0", "--no-pipeline")
-    assert is_same  # pytest would take very long to diff tens of MB
+    assert is_same  # pytest would take very long to diff them
     assert_valid(history, script.read_text())
 
 

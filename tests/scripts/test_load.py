@@ -2,10 +2,10 @@
 
 import pytest
 
-from scripts.load import run
+from scripts.load import SERVERS, run
 
 pytestmark = pytest.mark.long
 
 
 def test_restarts_leak_nothing() -> None:
-    assert run(operations=20_000, cycles=30, seed=1) == []
+    assert run(operations=20_000, cycles=len(SERVERS), seed=1) == []

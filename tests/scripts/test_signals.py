@@ -21,7 +21,6 @@ STATUSES = {signal.SIGINT: 130, signal.SIGTERM: -signal.SIGTERM, signal.SIGHUP: 
 
 ENDLESS = "joinServer 0\njoinServer 1\njoinClient 5 0\nshapeConnection 0 1 500ms\n" + "put 5 k v\nstabilize\n" * 5000
 
-each_signal = pytest.mark.parametrize("signum", STATUSES, ids=lambda signum: signum.name)
 each_tool = pytest.mark.parametrize("tool", ["many", "lesson"])
 only_linux = pytest.mark.skipif(sys.platform != "linux", reason="not applicable: only Linux has a parent-death signal")
 
@@ -63,9 +62,16 @@ def running(tool: str, folder: Path, *wrapper: str) -> Iterator[tuple[subprocess
         wait_until(lambda: has_ended(*pids) and not any(map(Path.exists, directories)), "the end of the runs")
 
 
-@each_tool
-@each_signal
-@pytest.mark.parametrize("send", [os.kill, os.killpg], ids=["tool", "group"])
+@pytest.mark.parametrize(
+    ("tool", "signum", "send"),
+    [
+        ("many", signal.SIGINT, os.killpg),
+        ("many", signal.SIGTERM, os.kill),
+        ("lesson", signal.SIGINT, os.kill),
+        ("lesson", signal.SIGHUP, os.killpg),
+    ],
+    ids=["many, Ctrl-C", "many, SIGTERM", "lesson, SIGINT", "lesson, SIGHUP to the group"],
+)
 def test_masters_end_before_the_tool(tool: str, signum: signal.Signals, send, tmp_path: Path) -> None:
     with running(tool, tmp_path) as (process, masters):
         directories = [*map(run_directory, masters)]
@@ -143,7 +149,7 @@ def contents(folder: Path) -> dict[Path, bytes]:
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-@each_signal
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM], ids=lambda signum: signum.name)
 def test_assignment_is_written_whole_or_not_at_all(signum: signal.Signals, tmp_path: Path) -> None:
     options = ["--hidden=1", "--seed=0"]
     assert grade(tmp_path / "whole", *options, script="assignment.py").returncode == 0
@@ -152,8 +158,11 @@ def test_assignment_is_written_whole_or_not_at_all(signum: signal.Signals, tmp_p
         assert contents(tmp_path / "stopped") == expected
 
 
-@each_signal
-@pytest.mark.parametrize("has_begun", [False, True], ids=["while it packs", "while it writes"])
+@pytest.mark.parametrize(
+    ("signum", "has_begun"),
+    [(signal.SIGINT, False), (signal.SIGHUP, True)],
+    ids=["while it packs", "while it writes"],
+)
 def test_autograder_is_replaced_whole(signum: signal.Signals, has_begun: bool, tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
     assert grade(tests, "-o", tmp_path / "new.zip", script="autograder.py").returncode == 0

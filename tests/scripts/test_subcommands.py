@@ -29,7 +29,7 @@ def test_help_shows_invoked_name(checkout: Path) -> None:
 
 
 @needs_venv
-@pytest.mark.parametrize("name", ["", "cleanup", "generate"])
+@pytest.mark.parametrize("name", ["", "cleanup"])
 def test_help_examples_run(name: str, checkout: Path) -> None:
     """tests/install/test_packaging.py runs the examples of the other subcommands."""
     assert make(checkout).returncode == 0
@@ -44,8 +44,11 @@ def test_help_without_make(name: str, checkout: Path) -> None:
     shown = shell(f"python3 -m daadkvs {name} --help").stdout
     assert shown.startswith("usage: python3 -m daadkvs") and "./daadkvs" not in shown
     examples = re.search(r"^examples?:\n((?:  .*\n)+)", shown, re.MULTILINE)[1]
-    done = shell(f"set -e\n{examples.replace('homework/tests ', 'homework/tests --fail-under=100 ')}")
-    assert done.returncode == 0, done
+    for example in examples.replace("homework/tests ", "homework/tests --fail-under=100 ").splitlines():
+        done = shell(example)
+        assert done.returncode == 0, done
+        for test in checkout.glob("homework/tests/[1-9]*"):  # test_assignment.py grades them all
+            test.unlink()
 
 
 @needs_venv
