@@ -182,7 +182,7 @@ public class Master {
 @pytest.mark.skipif(not shutil.which("javac"), reason="needs Java")
 @pytest.mark.parametrize("options", [["java Master rmi"], ["java Master", "--no-namespaces"]], ids=["rmi", "fallback"])
 def test_java_home_folder_and_rmi(tests: Path, tmp_path: Path, options: list[str]) -> None:
-    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'javac *.java'\nruns = 2\n"})
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'javac -J-XX:TieredStopAtLevel=1 *.java'\nruns = 2\n"})
     ann = hand_in(tmp_path / "ann", {"src/Master.java": JAVA, "README": "text"})
     result = marks(tests, "--submissions", ann, "--master", *options, wrapper=lab_machine(tmp_path))["ann"]
     assert result["score"] == 1, result

@@ -196,7 +196,8 @@ def test_bug_that_cannot_be_reported(tests: Path, tmp_path: Path) -> None:
 def test_no_signal_or_status_looks_like_a_bug(target: str) -> None:
     require_namespaces()
     guard = "[ $$ = 2 ] || exit 99"  # Outside a PID namespace, this would signal other processes.
-    signals = sorted(signal.valid_signals() - {signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU})
+    stopping = {signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU}
+    signals = sorted({*signal.Signals} - stopping)  # Of the real-time signals, this has the first and the last.
     commands = [f"{guard}; kill -{int(signum)} {target}; exit 127" for signum in signals]
     with Workers(2) as workers:
         jobs = [Job(None, ("/bin/sh", "-c", command), None, None, Input(()), Limits()) for command in commands]

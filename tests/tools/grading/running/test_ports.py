@@ -1,5 +1,6 @@
 """A mark depends neither on namespaces nor on the connections that earlier runs have left."""
 
+import re
 import socket
 import sys
 from pathlib import Path
@@ -47,6 +48,7 @@ for line in sys.stdin:
 
 START = "joinServer 0\n"
 QUERY = "joinClient 5 0\nput 5 a b\nget 5 a\n"
+RESTART = f"{START}killServer 0\n{START}{QUERY}"
 
 
 def store(
@@ -62,8 +64,10 @@ def in_another_language(program: str) -> dict[str, str]:
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:
-    scripts = {"first.txt": START + QUERY, "restart.txt": f"{START}killServer 0\n{START}{QUERY}"}
-    return hand_in(tmp_path / "tests", scripts | {"second.txt": START + QUERY})
+    """They are hidden, because a failure would otherwise be rerun many times for its explanation."""
+    hand_in(tmp_path / "tests", {"tests.toml": "[defaults]\nvisibility = 'hidden'\n"})
+    scripts = {"first.txt": START + QUERY, "restart.txt": RESTART, "second.txt": START + QUERY}
+    return hand_in(tmp_path / "tests", scripts)
 
 
 def test_marks_are_equal_with_and_without_namespaces_in_any_order(tests: Path, tmp_path: Path) -> None:
@@ -94,23 +98,34 @@ def test_connections_from_the_shell_are_removed(tests: Path, tmp_path: Path) -> 
     assert "ann: 2 of 3" in done.stdout and not done.stderr
 
 
-def test_free_port_suggests_no_old_server(tests: Path, tmp_path: Path) -> None:
+def test_free_port_suggests_no_old_server(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"restart.txt": RESTART})
     ann = hand_in(tmp_path / "ann", {"master.py": store()})
     done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=own_network())
     assert "SO_REUSEADDR" in done.stdout and "earlier run" not in done.stdout
 
 
-@pytest.mark.parametrize(
-    ("protocols", "binds_tcp", "is_unknown"),
-    [("udp", False, True), ("udp4", False, True), ("UDP", True, True), ("tcp udp", False, True), ("tcp", False, False)],
-)
-def test_udp_port_is_unknown(tests: Path, tmp_path: Path, protocols: str, binds_tcp: bool, is_unknown: bool) -> None:
+def failing_to_bind(*protocols: str, binds_tcp: bool = False) -> str:
+    errors = "\n".join(f"listen {name} 127.0.0.1:7311: bind: address already in use" for name in protocols)
+    return f"import socket, sys\nif {binds_tcp}: socket.create_server(('127.0.0.1', 7312))\nsys.exit({errors!r})"
+
+
+def test_udp_port_is_unknown(tests: Path, tmp_path: Path) -> None:
     """Only TCP ports are looked up, so a free one rules out nothing if the error is about UDP."""
-    errors = "\n".join(f"listen {name} 127.0.0.1:7311: bind: address already in use" for name in protocols.split())
-    program = f"import socket, sys\nif {binds_tcp}: socket.create_server(('127.0.0.1', 7312))\nsys.exit({errors!r})"
-    ann = hand_in(tmp_path / "ann", {"master.py": program})
-    done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=own_network())
-    assert "A port was in use" in done.stdout and ("earlier run" in done.stdout) == is_unknown
+    for name in ("restart.txt", "second.txt"):
+        (tests / name).unlink()
+    programs = {
+        "udp.py": failing_to_bind("udp"),
+        "udp4.py": failing_to_bind("udp4"),
+        "capitals.py": failing_to_bind("UDP", binds_tcp=True),
+        "both.py": failing_to_bind("tcp", "udp"),
+        "tcp.py": failing_to_bind("tcp"),
+    }
+    folder = hand_in(tmp_path / "in", programs)
+    done = grade(tests, "--submissions", *folder.iterdir(), "--no-namespaces", wrapper=own_network())
+    hints = re.findall(r"^ *(\w+): .*A port was in use(.*)", done.stdout, re.MULTILINE)
+    is_unknown = {name: "earlier run" in rest for name, rest in hints}
+    assert is_unknown == {"udp": True, "udp4": True, "capitals": True, "both": True, "tcp": False}, done.stdout
 
 
 @pytest.mark.parametrize("address", ["127.0.0.2", "::"])

@@ -7,9 +7,11 @@ import signal
 import subprocess
 import sys
 import threading
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from support.background import running
 from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, marks, scores
 
 from scripts.dev.driver import ROOT
@@ -126,7 +128,7 @@ WORKS_AND_SLEEPS = """\
 import time
 start = time.monotonic()
 time.sleep(0.1)
-while time.monotonic() < start + 4:
+while time.monotonic() < start + 2:
     pass
 print("a:b")
 """
@@ -134,21 +136,21 @@ print("a:b")
 
 @pytest.mark.long
 def test_overtime_on_busy_machine() -> None:
-    """The program is runnable for 4 s, of which it gets at most a fifth beside four others. More load only helps."""
-    allowed = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
-    others = [subprocess.Popen([sys.executable, "-c", "while True: pass"], start_new_session=True) for _ in range(4)]
-    try:
-        results = [
-            run_python(code, Limits(seconds=2, overtime=overtime))
-            for code, overtime in (("while True: pass", 0), (WORKS_AND_SLEEPS, 1_000))
-        ]
-        hanging = run_python("import time; time.sleep(100)", Limits(seconds=0.5, overtime=1_000))
-    finally:
-        os.sched_setaffinity(0, allowed)
-        for other in others:
-            other.kill()
-            other.wait()
+    """The program is runnable for 2 s, of which it gets at most a fifth beside four others. More load only helps."""
+    programs = {
+        "while True: pass": Limits(seconds=1, overtime=0),
+        WORKS_AND_SLEEPS: Limits(seconds=1, overtime=1_000),
+        "import time; time.sleep(100)": Limits(seconds=0.5, overtime=1_000),
+    }
+    jobs = [Job(None, (sys.executable, "-c", code), None, None, Input(()), limits) for code, limits in programs.items()]
+    with ExitStack() as stack:
+        stack.callback(os.sched_setaffinity, 0, allowed := os.sched_getaffinity(0))
+        os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
+        workers = stack.enter_context(Workers(1))
+        _ = workers.has_namespaces  # starts the worker while the core is still free
+        for _ in range(4):
+            stack.enter_context(running([sys.executable, "-c", "while True: pass"], start_new_session=True))
+        *results, hanging = (result for _, result in workers.run(jobs))
     outcomes = [(result.ending, result.stdout, result.starved) for result in results]
     assert outcomes == [("time", b"", True), ("ended", b"a:b\n", True)]
     assert hanging.ending == "time"
@@ -242,4 +244,6 @@ def test_shared_pages_count_once() -> None:
 def test_java_may_reserve_memory(tests: Path, tmp_path: Path) -> None:
     program = 'class Main { public static void main(String[] args) { System.out.println("a:b"); } }\n'
     source = hand_in(tmp_path / "in", {"Main.java": program}) / "Main.java"
-    assert scores(tests, "--master", f"java -Xms2g {source}", "--memory", "512") == {"Main.java": 1}
+    assert scores(tests, "--master", f"java -XX:TieredStopAtLevel=1 -Xms2g {source}", "--memory", "512") == {
+        "Main.java": 1
+    }
