@@ -200,6 +200,7 @@ def test_gossip_from_dying_server(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_real_failover_with_gossip(tmp_path: Path) -> None:
     script = "joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2\njoinClient 10 0\n"
     for number in range(300):
@@ -208,7 +209,8 @@ def test_real_failover_with_gossip(tmp_path: Path) -> None:
     path = tmp_path / "history"
     for interval in ("0.001", "0.002"):
         run(script, "--gossip-interval", interval, "--history", str(path))
-        assert (check(path).verdict, check(path).why) == ("valid", "")
+        verdict = check(path)
+        assert (verdict.verdict, verdict.why) == ("valid", "")
 
 
 def with_a_dead_server(rounds: int) -> str:

@@ -139,8 +139,10 @@ def test_matches_brute_force(pytestconfig: pytest.Config) -> None:
 
 
 @pytest.mark.long
-def test_brute_force_with_a_crash(pytestconfig: pytest.Config) -> None:
-    count = 2 * pytestconfig.getoption("--seeds")
+def test_brute_force_with_a_crash(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each possible crash is a search of its own, so one large script would take as long as a thousand others."""
+    monkeypatch.setattr("support.brute_force_outcomes.MAX_STATES", 500)
+    count = 4 * pytestconfig.getoption("--seeds")
     several = sum(compare(f"death {seed}", deaths=1, gossip_rate=seed % 2 / 3) for seed in range(count))
     assert several > count // 4
 

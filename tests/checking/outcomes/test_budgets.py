@@ -3,6 +3,7 @@
 import argparse
 import cProfile
 from itertools import combinations
+from pkgutil import resolve_name
 from random import Random
 
 import pytest
@@ -147,14 +148,18 @@ def test_lost_puts_are_counted_exactly(reads):
 
 @pytest.mark.long
 @pytest.mark.parametrize("readers", [range(10, 15), [19]], ids=["writers read", "another client reads"])
-def test_work_for_one_key_grows_linearly(readers):
+def test_work_for_one_key_grows_linearly(readers, monkeypatch):
+    """With the real budgets, the constant part of the work would hide a quadratic one in scripts of this length."""
+    for budget in (f"checking.outcomes.{name}" for name in BUDGETS):
+        monkeypatch.setattr(budget, resolve_name(budget) // 25)
+
     def script(length):
         rng = Random(1)
         pairs = (f"put {10 + rng.randrange(5)} k {n}\nget {rng.choice(readers)} k\n" for n in range(length))
         return (cluster(5) + "joinClient 19 0\n" + "".join(pairs)).encode()
 
-    (few, _), (many, found) = calls(script(500)), calls(script(2000))
-    assert found.at_least > 1000
+    (few, _), (many, found) = calls(script(200), limit=10), calls(script(800), limit=10)
+    assert found.at_least > 10
     assert many <= 4 * few
 
 
