@@ -53,11 +53,6 @@ class IdleRun:
     def is_healthy(self) -> bool:
         return self.process.poll() is None and all(state(pid) not in "xZ" for pid in self.pids.values())
 
-    @property
-    def stem(self) -> str:
-        """The name prefix of this checkout's run directories."""
-        return self.directory.name.rpartition("-")[0] + "-"
-
     def end(self) -> None:
         for pid in (*self.pids.values(), self.process.pid):
             if state(pid) not in "xZ":
@@ -96,6 +91,12 @@ def started() -> Iterator[list[IdleRun]]:
     yield runs
     for run in runs:
         run.end()
+
+
+def stem_of(checkout: Path) -> str:
+    """Return the name prefix of a checkout's run directories, without starting a run."""
+    code = "from base.processes.run_directory import _name_prefix; print(_name_prefix())"
+    return subprocess.check_output([sys.executable, "-S", "-c", code], cwd=checkout, text=True).strip()
 
 
 def orphan(run: IdleRun) -> None:
@@ -228,7 +229,7 @@ def test_missing_owner_file(checkout: Path, started: list[IdleRun]) -> None:
 def test_stale_owner_file(checkout: Path, started: list[IdleRun]) -> None:
     """Process and session ids get reused, and a bystander may have the run directory as its working directory."""
     started.append(IdleRun(checkout))
-    stem, directory = started[0].stem, started[0].directory
+    stem, directory = stem_of(checkout), started[0].directory
     orphan(started[0])
     old = Path(tempfile.mkdtemp(prefix=stem, dir="/tmp"))
     with bystander() as other, running(["sleep", "1000"], cwd=directory) as visitor:
@@ -334,7 +335,7 @@ def test_foreign_directories_are_ignored(checkout: Path, started: list[IdleRun],
     """They name a process as the master, or a live run as their stores."""
     started.append(IdleRun(checkout))
     (run,) = started
-    folder = shared / f"{run.stem}abcdefgh"
+    folder = shared / f"{stem_of(checkout)}abcdefgh"
     folder.mkdir()
     folder.chmod(mode)
     there = {"TMPDIR": str(shared)}
@@ -359,7 +360,7 @@ def test_foreign_owner_file_is_ignored(
     """This holds even in a folder of this user, which may have been open to others before."""
     started.append(IdleRun(checkout))
     (run,) = started
-    folder = shared / f"{run.stem}abcdefgh"
+    folder = shared / f"{stem_of(checkout)}abcdefgh"
     folder.mkdir(mode=0o700)
     with bystander() as process:
         text = owner_text(process, run.directory)
@@ -378,15 +379,12 @@ def test_foreign_owner_file_is_ignored(
 
 
 @pytest.mark.parametrize("separator", ["\n", "\n/", " "], ids=repr)
-def test_whitespace_in_names(
-    checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, separator: str
-) -> None:
+def test_whitespace_in_names(checkout: Path, shared: Path, tmp_path: Path, separator: str) -> None:
     """The second line of such a name must not be taken for a folder of its own."""
-    started.append(IdleRun(checkout))
     precious = tmp_path / "precious"
     precious.mkdir(mode=0o700)
     (precious / "file").touch()
-    folder = shared / f"{started[0].stem}abcdefgh{separator}precious"
+    folder = shared / f"{stem_of(checkout)}abcdefgh{separator}precious"
     folder.mkdir(parents=True, mode=0o700)
     cleanup(checkout, cwd=tmp_path, environment={"TMPDIR": str(shared)})
     assert (precious / "file").exists()
@@ -394,11 +392,8 @@ def test_whitespace_in_names(
 
 
 @pytest.mark.parametrize("kind", ["open to others", "open to a group", "a link", "a file", "a pipe"])
-def test_non_private_paths_are_ignored(
-    checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, kind: str
-) -> None:
-    started.append(IdleRun(checkout))
-    path = shared / f"{started[0].stem}abcdefgh"
+def test_non_private_paths_are_ignored(checkout: Path, shared: Path, tmp_path: Path, kind: str) -> None:
+    path = shared / f"{stem_of(checkout)}abcdefgh"
     target = tmp_path / "target"
     target.mkdir(mode=0o700)
     with bystander() as process:

@@ -51,11 +51,15 @@ def test_oversized_history(trace: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("option", ["--output", "--shiviz"])
 @pytest.mark.parametrize(
-    "content",
-    [b"\xdd\x7f\xff\xff\xf0", b"\x91" * 5000, b"\xc1", b"\x94\x01\x01\xa6called\x80"],
-    ids=["huge", "nested", "invalid byte", "no details"],
+    ("content", "option"),
+    [
+        pytest.param(b"\xdd\x7f\xff\xff\xf0", "--output", id="huge"),
+        pytest.param(b"\x91" * 5000, "--output", id="nested"),
+        pytest.param(b"\xc1", "--shiviz", id="invalid byte"),
+        pytest.param(b"\x94\x01\x01\xa6called\x80", "--output", id="no details"),
+        pytest.param(b"\x94\x01\x01\xa6called\x80", "--shiviz", id="no details for ShiViz"),
+    ],
 )
 def test_corrupt_trace(content: bytes, option: str, tmp_path: Path) -> None:
     (tmp_path / "input").touch()

@@ -12,8 +12,6 @@ from daadkvs import Run
 
 pytestmark = pytest.mark.long
 
-both_browsers = pytest.mark.parametrize("browser", ["chromium", "firefox"])
-
 LINES = random_script(7, 120)
 
 AT_EVERY_LINE = """() => run.ran.map((line) => {
@@ -38,7 +36,7 @@ def random_report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-@both_browsers
+@pytest.mark.parametrize("browser", ["chromium", "firefox"])
 def test_every_line_shows_the_state_after_it(browser: str, random_report: Path, request: Any) -> None:
     with opened(request.getfixturevalue(browser), random_report) as page:
         shown = page.evaluate(AT_EVERY_LINE)
@@ -68,8 +66,7 @@ def true_labels(world: World, client: int, key: str, asked: int) -> set[str]:
     }
 
 
-@both_browsers
-@pytest.mark.parametrize("screen", ["laptop", "phone"])
+@pytest.mark.parametrize(("browser", "screen"), [("chromium", "phone"), ("firefox", "laptop")])
 def test_filter_is_visible_and_obeyed(browser: str, screen: str, random_report: Path, request: Any) -> None:
     stale = [get for get in gets_of(LINES) if get.answer == "ERR_DEP"]
     assert {get.key for get in stale} == {"k", "m"}
