@@ -208,7 +208,8 @@ def test_real_failover_with_gossip(tmp_path: Path) -> None:
     path = tmp_path / "history"
     for interval in ("0.001", "0.002"):
         run(script, "--gossip-interval", interval, "--history", str(path))
-        assert (check(path).verdict, check(path).why) == ("valid", "")
+        verdict = check(path)
+        assert (verdict.verdict, verdict.why) == ("valid", "")
 
 
 def with_a_dead_server(rounds: int) -> str:
