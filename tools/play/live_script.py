@@ -151,7 +151,7 @@ class LiveScript:
                 lines = [self._header, *lines]
             self._begin_change()
             typed = typed_lines.in_file(lines)
-            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines, typed))
+            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines, typed), lines)
             self._is_unsaved = False
             if queue.entries:
                 queue.clear()
@@ -171,7 +171,7 @@ class LiveScript:
             keeps_place = place is not None and lessons.is_lesson(lines)
             if keeps_place and not is_same_lesson(old, lines, queue.released):
                 self.open(lines, self.file_name)
-                self._is_unsaved = True
+                self._source, self._is_unsaved = self._source._replace(stored=()), True
                 return
             old_typed = {index for index, entry in enumerate(queue.entries) if entry["is_typed"]}
             typed = typed_lines.after_edit(old, old_typed, lines)
@@ -224,7 +224,8 @@ class LiveScript:
             memories = line_memory.after_edit(queue.entries, lesson.lines)
             lines = [*map(ScriptLine, lesson.lines, count(), memories)]
             gossips = False if stops_gossip else None
-            self._show(ScriptVersion(self._edition, self._source, lines, stop, is_unsaved=False, gossips=gossips))
+            is_unsaved = lesson.lines != self._source.stored
+            self._show(ScriptVersion(self._edition, self._source, lines, stop, is_unsaved, gossips))
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -263,7 +264,7 @@ class LiveScript:
         """Record that the user has downloaded an edition of the script. Any later change stays unsaved."""
         with self._queue.changed:
             if edition == self._edition:
-                self._is_unsaved = False
+                self._source, self._is_unsaved = self._source._replace(stored=self.lines()), False
             self._queue.publish()
 
     def acknowledge(self) -> None:

@@ -1,7 +1,7 @@
 """The earlier and the undone versions of the script, for Undo and Redo."""
 
 from collections import deque
-from collections.abc import MutableSequence
+from collections.abc import MutableSequence, Sequence
 from typing import NamedTuple
 
 from tools.play.line_queue import ScriptLine
@@ -16,6 +16,8 @@ class ScriptSource(NamedTuple):
     token: str
     file_name: str
     lesson: OriginalLesson
+    stored: Sequence[str] = ()
+    """The lines of the file that was opened or saved last, if there is one."""
 
 
 class ScriptVersion(NamedTuple):

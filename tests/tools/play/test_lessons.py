@@ -252,3 +252,21 @@ def test_outcomes_lesson_cites_the_script_that_it_describes() -> None:
 def test_cart_ends_with_at_most_two_pages_of_text_alone() -> None:
     last_answer = "\n".join(catalogue()["shopping-cart"].lines).rpartition("# Answer: ")[2]
     assert last_answer.count("\n#\n") <= 2
+
+
+@pytest.mark.long
+def test_restored_lesson_is_saved_only_if_a_file_has_it(play: PlayProcess) -> None:
+    def is_unsaved_after_restore() -> bool:
+        play.post("do", lines=["get 5 k"])
+        play.post("restore-lesson", place=0)
+        return play.post("news", seen=0)["unsaved"]
+
+    text = "joinServer 0\njoinClient 5 0\n# Is it there?\nget 5 k\n# Answer: no."
+    play.post("write", text=text, place=0)
+    assert is_unsaved_after_restore()
+    play.post("saved", edition=play.post("news", seen=0)["edition"])
+    assert not is_unsaved_after_restore()
+    play.post("write", text=f"{text}\n\n# The end.", place=0)
+    assert is_unsaved_after_restore()
+    play.post("lesson", name="first-steps")
+    assert not is_unsaved_after_restore()
