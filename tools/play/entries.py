@@ -5,9 +5,10 @@ Timestamps and incarnation numbers differ from run to run, so the page gets name
 "SERVER.RESTARTS", such as "1.0" for the first incarnation of server 1. Times are in milliseconds.
 """
 
-from typing import Literal, NotRequired, TypedDict
+from typing import Literal, TypedDict
 
 from base.formats.commands import CommandName
+from tools.play.gossip_mode import GossipMode
 from tools.play.outline import Outline
 
 WAITING, QUEUED, RUNNING, DONE = range(4)
@@ -112,9 +113,9 @@ class LineMemory(TypedDict, total=False):
     """What a line keeps when the script is replayed in a new cluster."""
 
     pulls: list[tuple[int, int]]
-    """If a command ran with gossip on, the source and the target of each background pull before the next command."""
-    had_gossip: bool
-    """Whether gossip was on when the line first ran."""
+    """The source and the target of each background pull before the next command."""
+    gossip: GossipMode
+    """The mode in which the line first ran."""
     output: LineResult
     """The answer, store or error of its latest run."""
     earlier: LineResult
@@ -138,8 +139,8 @@ class Entry(LineResult):
     memory: LineMemory
     revision: int
     """The revision in which the entry last changed."""
-    by_gossip: NotRequired[bool]
-    """Present on a lesson's `stabilize` that leaves its work to gossip."""
+    gossip: GossipMode
+    """The mode in which the line runs."""
 
 
 class ScriptUpdate(TypedDict):
@@ -172,7 +173,7 @@ class ScriptUpdate(TypedDict):
     gossip: bool
     interval: float
     header: str
-    """The comment that says how to run a saved script."""
+    """The comment that Save must add to say how to run the file; empty if none is needed."""
     count: int
     """The number of entries."""
     entries: dict[int, Entry]

@@ -6,6 +6,7 @@ from typing import cast
 
 from tools.play import lessons
 from tools.play.entries import Entry, LineMemory, LineResult
+from tools.play.gossip_mode import GossipMode
 
 OUTPUT_FIELDS = ("answer", "length", "store", "lengths", "digest", "error")
 
@@ -24,17 +25,21 @@ def note_output(memory: LineMemory, result: LineResult) -> None:
         memory["earlier"] = earlier
 
 
+def has_run_with_gossip(memory: LineMemory) -> bool:
+    """Return whether background gossip was on when a line first ran, or has since made pulls after it."""
+    return memory.get("gossip", GossipMode.OFF).has_pulls or bool(memory.get("pulls"))
+
+
 def needs_gossip(entry: Entry) -> bool:
     """Return whether a line's replay needs a cluster with gossip: to repeat its pulls, or to explain a get alike."""
     memory = entry["memory"]
-    is_get = entry["plain"].startswith("get ")
-    return bool(memory.get("pulls")) or (is_get and memory.get("had_gossip", False))
+    return has_run_with_gossip(memory) if entry["plain"].startswith("get ") else bool(memory.get("pulls"))
 
 
 def after_edit(entries: Sequence[Entry], lines: Sequence[str]) -> list[LineMemory]:
     """Return the memory of each of the *lines* that replace the *entries*.
 
-    A changed command keeps only its pulls. Those of a removed command go to the one before it.
+    A changed command forgets its output. The pulls of a removed command go to the one before it.
     """
     memories: list[LineMemory] = [{} for _ in lines]
     old = [entry for entry in entries if lessons.is_command(entry["text"])]
@@ -45,7 +50,8 @@ def after_edit(entries: Sequence[Entry], lines: Sequence[str]) -> list[LineMemor
             index, kept = new[min(position, end - 1)], entry["memory"]
             if "pulls" in kept:
                 memories[index]["pulls"] = memories[index].get("pulls", []) + kept["pulls"]
+            if "gossip" in kept and position < end:
+                memories[index]["gossip"] = kept["gossip"]
             if "output" in kept and position < end and lessons.plain(lines[index]) == entry["plain"]:
                 memories[index]["output"] = kept["output"]
-                memories[index]["had_gossip"] = kept["had_gossip"]
     return memories

@@ -20,6 +20,7 @@ from typing import NamedTuple, cast
 
 from tools.play import lessons, line_memory
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineMemory, LineResult
+from tools.play.gossip_mode import GossipMode
 from tools.play.live_cluster import PlayRun
 
 
@@ -47,23 +48,20 @@ class ScriptLine(NamedTuple):
             "changes": [],
             "memory": self.memory.copy() if self.memory else {},
             "revision": 0,
+            "gossip": GossipMode.OFF,
         }
 
 
 class LineQueue:
     """The state that the editing threads share with the worker. Whoever uses it must hold the lock `changed`."""
 
-    def __init__(self, gossips: bool) -> None:
+    def __init__(self, gossip: GossipMode) -> None:
         self.changed = threading.Condition()
         self.entries: list[Entry] = []
         self.released = 0
         """How many entries may be executed; the rest are WAITING."""
-        self.gossips = gossips
-        """Whether background gossip is switched on."""
-        self.has_gossip_steps = False
-        """Whether a lesson leaves the work of a `stabilize` to gossip."""
-        self.has_pulls = False
-        """Whether the cluster replays gossip although the switch is off."""
+        self.gossip = gossip
+        """The mode of the cluster. Unless it is ON, `splice` chooses the one that the lines need."""
         self.run: PlayRun | None = None
         """The worker's cluster."""
         self.is_closed = False
@@ -109,9 +107,10 @@ class LineQueue:
     def replace_all(self, lines: Sequence[ScriptLine], released: int) -> None:
         """Replace all lines, but keep the results of those at the start that are unchanged."""
         new = [line.new_entry() for line in lines]
-        if not self.gossips and lessons.assumes_no_gossip([line.text for line in lines]):
+        if self.gossip is not GossipMode.ON and lessons.assumes_no_gossip([line.text for line in lines]):
             for entry in new:
                 entry["memory"].pop("pulls", None)
+                entry["memory"].pop("gossip", None)
         old, shared = self.entries, 0
         while shared < min(released, len(old)) and _runs_alike(new[shared], old[shared]):
             shared += 1
@@ -121,15 +120,20 @@ class LineQueue:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
         new = [line.new_entry() for line in lines]
         script = [*self.entries[:start], *new, *self.entries[end:]]
-        has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
-        has_pulls = not self.gossips and any(map(line_memory.needs_gossip, script))
-        needs_other_gossip = (has_gossip_steps, has_pulls) != (self.has_gossip_steps, self.has_pulls)
-        self.has_gossip_steps, self.has_pulls = has_gossip_steps, has_pulls
+        earlier_mode = self.gossip
+        if earlier_mode is not GossipMode.ON:
+            self.gossip = _mode_for(script)
         is_outdated = any(entry["state"] >= RUNNING for entry in self.entries[start:end])
-        if self.failure or is_outdated or needs_other_gossip:
+        if self.failure or is_outdated or self.gossip is not earlier_mode:
             self._restart(start)
         self.entries[start:end] = new
         self._release(released)
+
+    def treat_as_replay(self) -> None:
+        """Have gossip wait until the lines, none of which has started, are done, as if they had run with it before."""
+        for entry in self.entries:
+            entry["memory"]["gossip"] = GossipMode.ON
+        self._release(self.released)
 
     def clear(self) -> None:
         """Remove all lines, and start a new cluster."""
@@ -140,27 +144,40 @@ class LineQueue:
         self.released = count
         self.replayed = min(self.replayed, count)  # the script may be cut while it is being replayed
         self.publish()
+        replay_end = max((index + 1 for index, entry in enumerate(self.entries[:count]) if entry["memory"]), default=0)
         for index, entry in enumerate(self.entries):
             if entry["state"] < RUNNING:
                 entry.update({"state": QUEUED if index < count else WAITING, "revision": self.revision})
-                entry.pop("by_gossip", None)
-                if self._is_by_gossip(index):
-                    entry["by_gossip"] = True
+                entry["gossip"] = self._mode_of_line(index, replay_end)
 
     def _restart(self, replayed: int) -> None:
         """Start a new generation, which catches up by executing the first *replayed* lines."""
         self.generation += 1
         self.replayed, self.failure = replayed, ""
         shared = self.entries[:replayed]
-        if self.gossips or self.has_pulls or has_events(shared):
+        if self.gossip.has_pulls or has_events(shared):
             self.entries[:replayed] = [ScriptLine.of(entry).new_entry() for entry in shared]
         if self.run:  # it may be busy with a slow command
             threading.Thread(target=self.run.close, daemon=True).start()
 
-    def _is_by_gossip(self, index: int) -> bool:
-        if self.gossips or not self.has_gossip_steps or self.entries[index]["origin"] is None:
-            return False
-        return lessons.is_left_to_gossip(self.texts()[: index + 1])
+    def _mode_of_line(self, index: int, replay_end: int) -> GossipMode:
+        """Choose how a line runs. Gossip waits until *replay_end*, after the last line that has run before."""
+        entry = self.entries[index]
+        if self.gossip is GossipMode.ON:
+            return GossipMode.REPLAY if index < replay_end else GossipMode.ON
+        if self.gossip is GossipMode.OFF:
+            return GossipMode.OFF
+        if entry["origin"] is not None and lessons.is_left_to_gossip(self.texts()[: index + 1]):
+            return GossipMode.STEP
+        is_replayed = self.gossip is GossipMode.REPLAY and line_memory.has_run_with_gossip(entry["memory"])
+        return GossipMode.REPLAY if is_replayed else GossipMode.OFF
+
+
+def _mode_for(script: Sequence[Entry]) -> GossipMode:
+    """Return the mode of a cluster that runs these lines while the switch is off."""
+    if any(map(line_memory.needs_gossip, script)):
+        return GossipMode.REPLAY
+    return GossipMode.STEP if any(entry["plain"] == lessons.LET_GOSSIP for entry in script) else GossipMode.OFF
 
 
 def has_events(entries: Sequence[Entry]) -> bool:

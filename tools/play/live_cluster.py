@@ -14,6 +14,7 @@ from typing import Any, cast
 from control.language import grammar
 from daadkvs import Run
 from tools.play.entries import Clock, ClusterChange, LineResult, Message, Seen
+from tools.play.gossip_mode import GossipMode
 from tools.play.gossip_timers import GossipTimers
 
 MAX_VALUE_LENGTH = 100
@@ -51,18 +52,18 @@ class PlayRun(Run):
 class LiveCluster:
     """A run, and what has been reported about it. The methods raise DaadkvsError once the run has ended."""
 
-    def __init__(self, run: PlayRun, gossip_interval: float = 0, is_paused: bool = False) -> None:
-        """Follow a new run that has this gossip interval. If *is_paused*, gossip runs only in `let_gossip`."""
+    def __init__(self, run: PlayRun, mode: GossipMode = GossipMode.OFF, gossip_interval: float = 0) -> None:
+        """Follow a new run that has this gossip interval, which is 0 if the mode is OFF."""
         self._run = run
-        self._is_paused = is_paused
+        self.mode = mode
         self.is_replaying = False
         self._replays_gossip: bool | None = None
         """While `is_replaying`, whether the master explains gets as if gossip were on."""
         self._timers = GossipTimers(gossip_interval)
-        if is_paused:
-            run.pause_gossip()
-        elif gossip_interval:
+        if mode is GossipMode.ON:
             self._timers.resume(0)
+        elif mode is not GossipMode.OFF:
+            run.pause_gossip()
         self._writers: set[int] = set()
         """The servers that have accepted a put since the last change."""
         self._command_time: int | None = None
@@ -91,32 +92,32 @@ class LiveCluster:
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
 
-    def set_replaying(self, is_replaying: bool, had_gossip: bool) -> ClusterChange:
+    def set_replaying(self, is_replaying: bool, first_mode: GossipMode) -> ClusterChange:
         """Pause gossip for lines that have run before, or return it to its usual state. Return any restarted timers.
 
-        *had_gossip* says whether gossip was on when the next line first ran, which the explanation of a get depends on.
+        The explanation of a get depends on *first_mode*, in which the next line first ran.
         """
         was_replaying, self.is_replaying = self.is_replaying, is_replaying
         if is_replaying:
-            self._pause_for_replay(had_gossip)
+            self._pause_for_replay(first_mode.has_pulls)
         elif was_replaying:
             self._replays_gossip = None
-            if not self._is_paused:
+            if self.mode is GossipMode.ON:
                 return self._resume()
             self._run.pause_gossip()
         return {}
 
     def repeat(self, pulls: Iterable[tuple[int, int]]) -> ClusterChange:
         """Repeat pulls of an earlier cluster while `is_replaying`, and return the change."""
-        self._pause_for_replay(had_gossip=True)
+        self._pause_for_replay(has_pulls=True)
         for source, target in pulls:
             self._run.repeat_pull(source, target)
         return self.observe()
 
-    def _pause_for_replay(self, had_gossip: bool) -> None:
-        if had_gossip != self._replays_gossip:
-            self._replays_gossip = had_gossip
-            reply = self._run.replay_gossip() if had_gossip else self._run.pause_gossip()
+    def _pause_for_replay(self, has_pulls: bool) -> None:
+        if has_pulls != self._replays_gossip:
+            self._replays_gossip = has_pulls
+            reply = self._run.replay_gossip() if has_pulls else self._run.pause_gossip()
             self._timers.pause(_milliseconds(reply["time"]))
 
     def let_gossip(self) -> list[ClusterChange]:

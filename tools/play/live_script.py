@@ -15,6 +15,7 @@ from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons, line_memory, saved_script, typed_lines
 from tools.play.entries import DONE, Entry, SaveReply, ScriptUpdate
+from tools.play.gossip_mode import GossipMode
 from tools.play.lessons import HEADER
 from tools.play.line_queue import LineQueue, ScriptLine, has_events
 from tools.play.original_lesson import OriginalLesson
@@ -37,7 +38,7 @@ class LiveScript:
         """
         self._header = f"{HEADER}. To replay it: {master} --gossip-interval 0 FILE"
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
-        self._queue = LineQueue(gossips=gossip_interval > 0)
+        self._queue = LineQueue(GossipMode.ON if gossip_interval > 0 else GossipMode.OFF)
         self._source = ScriptSource("", "", OriginalLesson([]))
         self._undo_stack = UndoStack()
         self._new_editions = count(1)
@@ -88,11 +89,11 @@ class LiveScript:
                 "rewritten": self._is_rewritten,
                 "inserted": self._inserted,
                 "branch": self._branch,
-                "deviations": self._source.lesson.deviations(queue.entries, queue.gossips),
+                "deviations": self._source.lesson.deviations(queue.entries, queue.gossip),
                 "outline": self._source.lesson.outline(queue.entries),
-                "gossip": queue.gossips,
+                "gossip": queue.gossip is GossipMode.ON,
                 "interval": 1000 * self._gossip_interval,
-                "header": self._header,
+                "header": self._header if saved_script.needs_header(queue.entries) else "",
                 "count": len(queue.entries),
                 "entries": {index: {**entry} for index, entry in enumerate(queue.entries) if entry["revision"] > seen},
             }
@@ -156,9 +157,8 @@ class LiveScript:
             if queue.entries:
                 queue.clear()
             self._rewrite(lines, typed, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
-            if has_header and queue.gossips:
-                for entry in queue.entries:
-                    entry["memory"]["pulls"] = []
+            if has_header and queue.gossip is GossipMode.ON:
+                queue.treat_as_replay()
 
     def edit(self, lines: Sequence[str], place: int | None = None, is_at_question: bool = False) -> None:
         """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended.
@@ -219,13 +219,13 @@ class LiveScript:
             if not lesson.lines:
                 return
             stop = lesson.stop_after(queue.entries[: min(place, queue.released)])
-            stops_gossip = queue.gossips and not lesson.allows_gossip
+            stops_gossip = queue.gossip is GossipMode.ON and not lesson.allows_gossip
             self._begin_change(stops_gossip)
             memories = line_memory.after_edit(queue.entries, lesson.lines)
             lines = [*map(ScriptLine, lesson.lines, count(), memories)]
-            gossips = False if stops_gossip else None
+            gossip = GossipMode.OFF if stops_gossip else None
             is_unsaved = lesson.lines != self._source.stored
-            self._show(ScriptVersion(self._edition, self._source, lines, stop, is_unsaved, gossips))
+            self._show(ScriptVersion(self._edition, self._source, lines, stop, is_unsaved, gossip))
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -254,11 +254,11 @@ class LiveScript:
             if place < queue.released:
                 queue.splice(place, len(queue.entries), queue.lines()[place:], place)
 
-    def set_gossip(self, gossips: bool) -> None:
+    def set_gossip(self, is_on: bool) -> None:
         """Switch gossip on or off from now on, by replaying the script in a new cluster."""
         with self._queue.changed:
-            if gossips != self._queue.gossips:
-                self._show(self._version()._replace(gossips=gossips))
+            if is_on != (self._queue.gossip is GossipMode.ON):
+                self._show(self._version()._replace(gossip=GossipMode.ON if is_on else GossipMode.OFF))
 
     def mark_saved(self, edition: int) -> None:
         """Record that the user has downloaded an edition of the script. Any later change stays unsaved."""
@@ -282,7 +282,7 @@ class LiveScript:
     def _begin_change(self, stops_gossip: bool = False) -> None:
         """Keep the current version for `undo`. Every change of the lines starts with this."""
         if self._edition:  # there is no script before the first
-            self._undo_stack.push(self._version()._replace(gossips=stops_gossip or None))
+            self._undo_stack.push(self._version()._replace(gossip=GossipMode.ON if stops_gossip else None))
         self._set_edition(next(self._new_editions))
         self._is_unsaved = True
 
@@ -298,11 +298,9 @@ class LiveScript:
         """Make a version the current one, without animating it. Failures from outside are not repeated."""
         queue = self._queue
         self._source, self._is_unsaved = version.source, version.is_unsaved
-        had_gossip = queue.gossips
-        if version.gossips is not None:
-            queue.gossips = version.gossips
-        if had_gossip or queue.gossips or has_events(queue.entries):
+        if GossipMode.ON in (queue.gossip, version.gossip) or has_events(queue.entries):
             queue.clear()
+        queue.gossip = version.gossip or queue.gossip
         queue.replace_all(version.lines, version.released)
         queue.replayed = queue.released
 

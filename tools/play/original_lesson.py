@@ -9,6 +9,7 @@ from difflib import SequenceMatcher
 
 from tools.play import lessons
 from tools.play.entries import DeviationCause, Entry
+from tools.play.gossip_mode import GossipMode
 from tools.play.outline import Outline, read_outline
 
 
@@ -52,14 +53,14 @@ class OriginalLesson:
         origins = [entry["origin"] for entry in passed if entry["origin"] is not None and entry["plain"]]
         return lessons.next_command(self.lines, origins[-1] + 1 if origins else 0)
 
-    def deviations(self, entries: Sequence[Entry], gossips: bool) -> dict[DeviationCause, int]:
+    def deviations(self, entries: Sequence[Entry], gossip: GossipMode) -> dict[DeviationCause, int]:
         """Return why a run differs from the lesson's, with the index of the first entry that each cause affects.
 
         A changed command counts before it has run, but not once it has failed.
         """
         first: dict[DeviationCause, int] = {}
         if self.lines:
-            if gossips and not self.allows_gossip:
+            if gossip is GossipMode.ON and not self.allows_gossip:
                 first["gossip"] = 0
             for cause, index in self._differences(entries):
                 first.setdefault(cause, index)

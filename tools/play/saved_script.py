@@ -17,7 +17,7 @@ from daadkvs import DaadkvsError
 from tools.play import lessons
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineResult, SavedDifference, SavedScript
 from tools.play.lessons import HEADER, SAVE_NOTE
-from tools.play.line_memory import output_of
+from tools.play.line_memory import has_run_with_gossip, output_of
 from tools.play.original_lesson import OriginalLesson
 from tools.play.typed_lines import TYPED_NOTE
 
@@ -48,7 +48,7 @@ def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execu
     lines = _with_pulls(entries)
     results, failure = _check(lines, execute)
     is_own_lesson = bool(lesson.lines) and not lesson.is_bundled
-    texts = [header] if _needs_header(entries) else []
+    texts = [header] if needs_header(entries) else []
     differences: list[SavedDifference] = []
     for line, result in zip(lines, results, strict=True):
         is_impossible_pull = line.is_pull and "error" in result
@@ -68,6 +68,16 @@ def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execu
         "failure": failure,
         "unfinished": _first_unfinished(entries),
     }
+
+
+def needs_header(entries: Sequence[Entry]) -> bool:
+    """Return whether the file must say to run it without gossip, and doesn't yet.
+
+    That is so if gossip has run on the page, or would run in the file: the master starts it when a link is shaped.
+    """
+    if not entries or entries[0]["plain"].startswith(HEADER):
+        return False
+    return any(has_run_with_gossip(one["memory"]) or one["plain"].startswith("shapeConnection ") for one in entries)
 
 
 def _check(lines: Sequence[_FileLine], execute: Execute) -> tuple[list[LineResult], str]:
@@ -94,12 +104,6 @@ def _with_pulls(entries: Sequence[Entry]) -> list[_FileLine]:
             for source, target in entry["memory"].get("pulls", ()):
                 lines.append(_FileLine(f"gossip {source} {target}", entry, number, is_pull=True))
     return lines
-
-
-def _needs_header(entries: Sequence[Entry]) -> bool:
-    """Return whether the script has run with gossip, and doesn't yet say that its file must run without."""
-    has_run_with_gossip = any("pulls" in entry["memory"] for entry in entries)
-    return has_run_with_gossip and not entries[0]["plain"].startswith(HEADER)
 
 
 def _first_unfinished(entries: Sequence[Entry]) -> int | None:

@@ -6,7 +6,7 @@ A new cluster first catches up. Entries that are still DONE run in one batch. Ev
 cluster is observed after it. While lines run that have run before, background gossip is paused, and their remembered
 pulls are repeated instead. An output that changes anyway is noted in the line's memory.
 
-A lesson may leave the work of a `stabilize` to gossip (the entry is `by_gossip`). Its cluster starts with gossip
+A lesson may leave the work of a `stabilize` to gossip (its mode is STEP). Its cluster starts with gossip
 paused, and that line first lets gossip run until the servers agree. The `stabilize` itself then has no write left to
 move, but guarantees the same state as in any other run, so a replay needs no gossip.
 
@@ -22,6 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from daadkvs import DaadkvsError
 from tools.play import line_memory
 from tools.play.entries import DONE, RUNNING, ClusterChange, Entry, LineResult
+from tools.play.gossip_mode import GossipMode
 from tools.play.line_queue import LineQueue
 from tools.play.live_cluster import LiveCluster, PlayRun
 from tools.play.pull_log import PullLog
@@ -77,18 +78,17 @@ class ScriptWorker:
         queue = self._queue
         with queue.changed:
             self._generation = queue.generation
-            remembers_pulls = queue.gossips or queue.has_pulls
-            is_paused = (queue.has_gossip_steps or queue.has_pulls) and not queue.gossips
-        interval = self._gossip_interval if remembers_pulls or is_paused else 0
+            mode = queue.gossip
+        interval = 0 if mode is GossipMode.OFF else self._gossip_interval
         queue.run = run = PlayRun(gossip_interval=interval)
         try:
-            self._log = PullLog(run.trace) if remembers_pulls else None
-            self._execute_lines(LiveCluster(run, interval, is_paused))
+            self._log = PullLog(run.trace) if mode.has_pulls else None
+            self._execute_lines(LiveCluster(run, mode, interval))
         finally:
             self._closer.submit(run.close)
 
     def _execute_lines(self, cluster: LiveCluster) -> None:
-        queue = self._queue
+        queue, mode = self._queue, cluster.mode
         done = self._catch_up(cluster)
 
         def has_work() -> bool:
@@ -100,14 +100,14 @@ class ScriptWorker:
                 if self._is_replaced():
                     return
                 entry = queue.entries[done] if done < queue.released else None
-                repeats_pulls = entry is not None and self._repeats_pulls(done)
-                had_gossip = entry is None or entry["memory"].get("had_gossip", True)
                 if entry:
                     queue.update(entry, RUNNING, {})
-            if resumed := cluster.set_replaying(repeats_pulls, had_gossip):
+            is_replaying = entry is not None and entry["gossip"] is GossipMode.REPLAY
+            first_mode = entry["memory"].get("gossip", entry["gossip"]) if entry else mode
+            if resumed := cluster.set_replaying(is_replaying, first_mode):
                 self._record(done - 1, {}, [resumed])
             # Gossip that came before a line must not be attributed to it.
-            should_observe = queue.gossips if entry else self._is_watched()
+            should_observe = mode is GossipMode.ON if entry else self._is_watched()
             if done and should_observe and (change := cluster.observe_round()):
                 self._record(done - 1, {}, [change], self._log)
             if entry:
@@ -131,7 +131,7 @@ class ScriptWorker:
         return len(known)
 
     def _execute_line(self, cluster: LiveCluster, index: int, entry: Entry) -> None:
-        changes = cluster.let_gossip() if "by_gossip" in entry else []
+        changes = cluster.let_gossip() if entry["gossip"] is GossipMode.STEP else []
         start = time.monotonic_ns()
         (result,) = cluster.execute(index + 1, [entry["text"]])
         if self._log and result["type"] != "skipped":
@@ -153,20 +153,12 @@ class ScriptWorker:
             queue.update(entry, DONE, result)
             if result:
                 line_memory.note_output(entry["memory"], result)
-                entry["memory"].setdefault("had_gossip", queue.gossips or self._repeats_pulls(index))
+                entry["memory"].setdefault("gossip", entry["gossip"])
             for line, pulls in pulls_by_line.items():
-                memory = queue.entries[line]["memory"]
-                has_run_with_gossip = queue.gossips or "pulls" in memory
-                if has_run_with_gossip and memory.get("pulls") != pulls:
-                    memory["pulls"] = pulls
-                    queue.update(queue.entries[line], DONE, {})
+                earlier = queue.entries[line]
+                if earlier["gossip"].has_pulls and earlier["memory"].get("pulls", []) != pulls:
+                    earlier["memory"]["pulls"] = pulls
+                    queue.update(earlier, DONE, {})
 
     def _is_replaced(self) -> bool:
         return self._queue.is_closed or self._queue.generation != self._generation
-
-    def _repeats_pulls(self, index: int) -> bool:
-        """Return whether a released line runs with remembered pulls. An edit's new lines wait for the old ones."""
-        queue = self._queue
-        if queue.gossips:
-            return any(entry["memory"] for entry in queue.entries[index : queue.released])
-        return queue.has_pulls and "pulls" in queue.entries[index]["memory"]

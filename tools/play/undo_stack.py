@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import MutableSequence, Sequence
 from typing import NamedTuple
 
+from tools.play.gossip_mode import GossipMode
 from tools.play.line_queue import ScriptLine
 from tools.play.original_lesson import OriginalLesson
 
@@ -29,8 +30,8 @@ class ScriptVersion(NamedTuple):
     released: int
     """How many of the lines run. The others wait."""
     is_unsaved: bool
-    gossips: bool | None = None
-    """Whether gossip was on, if the change that replaced this version has also switched it. Otherwise None."""
+    gossip: GossipMode | None = None
+    """ON or OFF, if returning to this version also switches gossip."""
 
 
 class UndoStack:
@@ -68,5 +69,6 @@ def _exchange(
     current: ScriptVersion, source: MutableSequence[ScriptVersion], target: MutableSequence[ScriptVersion]
 ) -> ScriptVersion:
     restored = source.pop()
-    target.append(current._replace(gossips=None if restored.gossips is None else not restored.gossips))
+    opposite = GossipMode.OFF if restored.gossip is GossipMode.ON else GossipMode.ON
+    target.append(current._replace(gossip=restored.gossip and opposite))
     return restored

@@ -1,7 +1,9 @@
 """Save runs its file, and names each output that differs from the page's. test_page_gossip.py tests the buttons."""
 
+import os
 import signal
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from http.client import HTTPException
 from pathlib import Path
@@ -12,7 +14,7 @@ from support.errors import not_running
 from support.generated_lessons import generated_lesson
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess, played
 
-from scripts.dev.driver import run, wait_until
+from scripts.dev.driver import processes, run, wait_until
 from tools.play.entries import DONE, WAITING
 from tools.play.lessons import HEADER, SAVE_NOTE, catalogue, is_command
 from tools.play.line_queue import ScriptLine
@@ -104,6 +106,37 @@ def test_failed_check_still_gives_the_file() -> None:
     saved = compose([*map(line, PAIR), line("put 10 k a", [(0, 1)])], NO_LESSON, HEADER, clusters.execute)
     assert saved["text"].splitlines() == [HEADER, *PAIR, "put 10 k a", "gossip 0 1"]
     assert saved["failure"] == "play is stopping"
+
+
+def test_file_with_a_shaped_link_says_to_run_without_gossip(play: PlayProcess) -> None:
+    """A shaped link makes the master start gossip, although the page had none."""
+    for lines, header in ((PAIR, []), ((*PAIR, "SHAPECONNECTION 11 1 1ms"), play.lines()[:1])):
+        play.post("write", text="\n".join(lines))
+        assert play.save()["text"].splitlines() == [*header, *lines]
+        assert play.post("news", seen=0)["header"] == "".join(header)  # for a Save that can't reach the server
+
+
+def test_death_during_the_check_is_no_difference(play: PlayProcess) -> None:
+    live = play.cluster()
+
+    def kill_in_scratch_cluster() -> bool:
+        for found in (processes(folder) for folder in play.masters().values() if folder != live):
+            if {"server 4", "client 10"} <= found.keys():  # the client joins after the server is up
+                with suppress(ProcessLookupError):
+                    os.kill(found["server 4"], signal.SIGKILL)
+                return True
+        return saving.done()
+
+    for restarts in (15, 45, 135):  # a busy machine may miss the moment
+        play.do(*["killServer 0", "joinServer 0"] * restarts, "stabilize", "printStore 4")
+        with ThreadPoolExecutor() as pool:
+            saving = pool.submit(play.save)
+            wait_until(kill_in_scratch_cluster, "the check")
+        saved = saving.result()
+        assert saved["differences"] == []
+        if saved["failure"]:
+            break
+    assert "server 4" in saved["failure"]
 
 
 def test_save_waits_for_a_replay_and_keeps_the_cluster(tmp_path: Path) -> None:

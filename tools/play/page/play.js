@@ -24,7 +24,7 @@ import { Saver } from "./saver.js";
 import { earlierOutputOf, isComment, outputOf, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
-import { QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
+import { GOSSIP_STEP, QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
 import {
   forgetScriptChoices,
   leaveEdition,
@@ -317,8 +317,8 @@ function currentNotice() {
 }
 
 /** Says what a slow line is waiting for. */
-function describeWait({ text, plain, by_gossip }) {
-  if (by_gossip) return "Waiting for gossip…";
+function describeWait({ text, plain, gossip }) {
+  if (gossip === GOSSIP_STEP) return "Waiting for gossip…";
   return !plain || isComment(plain) ? "Waiting for the cluster…" : `Running ${shorten(text, 40)}…`;
 }
 

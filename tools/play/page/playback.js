@@ -3,7 +3,7 @@
 // Gossip timers count down in real time between the frames, and stand still while messages travel.
 
 import { isComment } from "./script.js";
-import { QUEUED, RUNNING, START } from "./timeline.js";
+import { GOSSIP_STEP, QUEUED, RUNNING, START } from "./timeline.js";
 
 const TRAVEL_MS = 650; // of a message on an ordinary link
 const READING_MS = 450; // after a frame with messages
@@ -91,8 +91,9 @@ export class Playback {
   /** Whether the screen shows a lesson's line that waits for gossip. */
   get isWaitingForGossip() {
     const { entries, frames, done } = this.timeline;
-    if (this.rewound === null && this.isAtEnd) return entries[done]?.state === RUNNING && "by_gossip" in entries[done];
-    return frames[this.index + 1]?.line === this.frame.line && "by_gossip" in entries[this.frame.line];
+    const isByGossip = (line) => entries[line].gossip === GOSSIP_STEP;
+    if (this.rewound === null && this.isAtEnd) return entries[done]?.state === RUNNING && isByGossip(done);
+    return frames[this.index + 1]?.line === this.frame.line && isByGossip(this.frame.line);
   }
 
   /** Whether gossip is on its way over a slow link. Servers report an exchange only when it ends, so this looks for a

@@ -68,7 +68,7 @@ export class Saver {
     const entries = this.timeline.entries.filter(({ plain }) => !plain.startsWith(SAVE_NOTE));
     const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
     const lines = entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);
-    if (lines[0] !== header && entries.some(({ memory }) => memory.pulls)) lines.unshift(header);
+    if (header) lines.unshift(header);
     return `${lines.join("\n")}\n`;
   }
 

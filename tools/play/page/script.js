@@ -3,7 +3,7 @@
 import { moveFocus } from "../../report/page/focus.js";
 import { abridged, moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
-import { QUEUED } from "./timeline.js";
+import { GOSSIP_STEP, QUEUED } from "./timeline.js";
 import { viewState } from "./view-state.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
@@ -18,7 +18,7 @@ export const isNote = (plain) => /^#>( |$)/.test(plain); // see ../lessons.py
 export const commentText = (plain) => plain.replace(isNote(plain) ? /^#> ?/ : /^#\s?/, "");
 
 /** Returns the name of a line on the page. */
-export const labelOf = (entry) => (entry.by_gossip ? "wait for gossip" : entry.text);
+export const labelOf = (entry) => (entry.gossip === GOSSIP_STEP ? "wait for gossip" : entry.text);
 
 /** Says which keys a `gossip` has moved. */
 function describeGossip({ ids, changes: [{ messages = [] }] }) {

@@ -20,6 +20,7 @@ import { predict } from "./prediction.js";
 import { ClusterState } from "./state.js";
 
 export const [WAITING, QUEUED, RUNNING, DONE] = [0, 1, 2, 3]; // the states of an entry, as in ../entries.py
+export const GOSSIP_STEP = "step"; // see ../gossip_mode.py
 
 export const START = { line: -1, legs: [], state: new ClusterState(), notes: [], isFinal: true };
 
