@@ -31,6 +31,7 @@ PLAIN_REQUESTS = {
     "/undo": LiveScript.undo,
     "/redo": LiveScript.redo,
     "/go-on": LiveScript.advance,
+    "/keep-changes": LiveScript.keep_changes,
     "/acknowledge": LiveScript.acknowledge,
 }
 
@@ -95,7 +96,7 @@ class PlayApi:
             case "/saved":
                 self.script.mark_saved(int(request["edition"]))
             case "/restore-lesson":
-                self.script.restore_lesson(max(0, int(request["place"])))
+                self.script.restore_lesson(max(0, int(request["place"])), _line_count(request.get("answer")))
             case "/go-back":
                 self.script.go_back(max(0, int(request["lines"])))
             case "/gossip":

@@ -17,8 +17,8 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 Clock = dict[str, int]
 """A counter for each replica."""
 
-DeviationCause = Literal["commands", "gossip", "failure", "disk"]
-"""Why a run differs from that of its lesson."""
+DeviationCause = Literal["gossip", "failure", "disk"]
+"""Why a run differs from that of its lesson, apart from its commands."""
 
 Ends = TypedDict("Ends", {"from": int, "to": int})
 """The sender and the receiver."""
@@ -129,10 +129,8 @@ class Entry(LineResult):
     """The line as it was written."""
     plain: str
     """Its usual spelling, by which the page recognizes it."""
-    origin: int | None
-    """Its index in the lesson, or None if it is not one of a lesson's own lines (see original_lesson.py)."""
-    is_typed: bool
-    """Whether the user added it as a command or a note, and not with Edit or Open (see typed_lines.py)."""
+    in_lesson: bool
+    """Whether it came with a lesson or its editor. The page steps through those lines; no warning depends on this."""
     state: int
     changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
@@ -141,6 +139,13 @@ class Entry(LineResult):
     """The revision in which the entry last changed."""
     gossip: GossipMode
     """The mode in which the line runs."""
+
+
+class OutdatedAnswer(TypedDict):
+    """An answer that was written for other commands than those before it (see answers.py)."""
+
+    line: int
+    can_restore: bool
 
 
 class ScriptUpdate(TypedDict):
@@ -169,11 +174,15 @@ class ScriptUpdate(TypedDict):
     """If that command has removed the later lines, how many lines it has kept."""
     deviations: dict[DeviationCause, int]
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
+    outdated: dict[int, OutdatedAnswer]
+    """By the index of each step that needs a warning for it."""
     outline: Outline
     gossip: bool
     interval: float
     header: str
     """The comment that Save must add to say how to run the file; empty if none is needed."""
+    lesson_file: str | None
+    """A lesson's file with its notes, unchecked, for a Save that can't reach the server."""
     count: int
     """The number of entries."""
     entries: dict[int, Entry]

@@ -28,22 +28,20 @@ class ScriptLine(NamedTuple):
     """A line without its result, which a replay computes again. `Entry` describes the fields."""
 
     text: str
-    origin: int | None = None
     memory: LineMemory | None = None
-    is_typed: bool = False
+    in_lesson: bool = False
 
     @classmethod
     def of(cls, entry: Entry) -> ScriptLine:
         """Return the line of an entry. They share the memory, since a queued entry gets its own only later."""
-        return cls(entry["text"], entry["origin"], entry["memory"], entry["is_typed"])
+        return cls(entry["text"], entry["memory"], entry["in_lesson"])
 
     def new_entry(self) -> Entry:
         """Return an entry that has yet to run, with a copy of the memory."""
         return {
             "text": self.text,
             "plain": lessons.plain(self.text),
-            "origin": self.origin,
-            "is_typed": self.is_typed,
+            "in_lesson": self.in_lesson,
             "state": QUEUED,
             "changes": [],
             "memory": self.memory.copy() if self.memory else {},
@@ -167,7 +165,7 @@ class LineQueue:
             return GossipMode.REPLAY if index < replay_end else GossipMode.ON
         if self.gossip is GossipMode.OFF:
             return GossipMode.OFF
-        if entry["origin"] is not None and lessons.is_left_to_gossip(self.texts()[: index + 1]):
+        if entry["in_lesson"] and lessons.is_left_to_gossip(self.texts()[: index + 1]):
             return GossipMode.STEP
         is_replayed = self.gossip is GossipMode.REPLAY and line_memory.has_run_with_gossip(entry["memory"])
         return GossipMode.REPLAY if is_replayed else GossipMode.OFF
@@ -186,5 +184,5 @@ def has_events(entries: Sequence[Entry]) -> bool:
 
 
 def _runs_alike(one: Entry, other: Entry) -> bool:
-    is_same_line = all(one[field] == other[field] for field in ("text", "origin", "is_typed"))
+    is_same_line = all(one[field] == other[field] for field in ("text", "in_lesson"))
     return is_same_line and one["memory"].get("pulls", []) == other["memory"].get("pulls", [])

@@ -13,12 +13,13 @@ from uuid import uuid4
 
 from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
-from tools.play import lessons, line_memory, saved_script, typed_lines
+from tools.play import deviations, lesson_file, lessons, line_memory, saved_script
+from tools.play.answers import LessonVersion
 from tools.play.entries import DONE, Entry, SaveReply, ScriptUpdate
 from tools.play.gossip_mode import GossipMode
 from tools.play.lessons import HEADER
 from tools.play.line_queue import LineQueue, ScriptLine, has_events
-from tools.play.original_lesson import OriginalLesson
+from tools.play.outline import Outline, read_outline
 from tools.play.place import is_same_lesson, stop_after_edit, stop_at_answer
 from tools.play.scratch_clusters import ScratchClusters
 from tools.play.script_worker import ScriptWorker
@@ -39,7 +40,8 @@ class LiveScript:
         self._header = f"{HEADER}. To replay it: {master} --gossip-interval 0 FILE"
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._queue = LineQueue(GossipMode.ON if gossip_interval > 0 else GossipMode.OFF)
-        self._source = ScriptSource("", "", OriginalLesson([]))
+        self._source = ScriptSource("", "")
+        self._lesson = LessonVersion()
         self._undo_stack = UndoStack()
         self._new_editions = count(1)
         self._watchers = 0
@@ -76,6 +78,7 @@ class LiveScript:
             self._watchers += 1
             queue.changed.wait_for(lambda: queue.revision > seen or queue.is_closed, timeout)
             self._watchers -= 1
+            lesson, outline = self._lesson, self._outline()
             return {
                 "revision": queue.revision,
                 "generation": queue.generation,
@@ -89,11 +92,13 @@ class LiveScript:
                 "rewritten": self._is_rewritten,
                 "inserted": self._inserted,
                 "branch": self._branch,
-                "deviations": self._source.lesson.deviations(queue.entries, queue.gossip),
-                "outline": self._source.lesson.outline(queue.entries),
+                "deviations": deviations.of_run(lesson, queue.entries, queue.gossip),
+                "outdated": deviations.outdated_steps(lesson, outline["steps"]),
+                "outline": outline,
                 "gossip": queue.gossip is GossipMode.ON,
                 "interval": 1000 * self._gossip_interval,
                 "header": self._header if saved_script.needs_header(queue.entries) else "",
+                "lesson_file": saved_script.unchecked(queue.entries, lesson, self._header) if lesson.lines else None,
                 "count": len(queue.entries),
                 "entries": {index: {**entry} for index, entry in enumerate(queue.entries) if entry["revision"] > seen},
             }
@@ -130,15 +135,15 @@ class LiveScript:
             queue.changed.wait_for(lambda: is_replaced() or not queue.is_replaying())
             if is_replaced():
                 return None
-            edition, lesson = self._edition, self._source.lesson
+            edition, lesson = self._edition, self._lesson
             entries: list[Entry] = [{**entry, "memory": entry["memory"].copy()} for entry in queue.entries]
         saved = saved_script.compose(entries, lesson, self._header, self._scratch_clusters.execute)
         return {**saved, "edition": edition}
 
     # -- changing the lines ----------------------------------------------------------------------------------
 
-    def open(self, lines: Sequence[str], file_name: str = "") -> None:
-        """Load a script. A lesson stops after its setup.
+    def open(self, lines: Sequence[str], file_name: str = "", is_edit: bool = False) -> None:
+        """Load a script. A lesson stops after its setup. If it *is_edit*, it comes from the editor and not from a file.
 
         A file or a lesson keeps its line numbers. Any other script gets a header that says how to run it. A file with
         that header already has its `gossip` lines, so background gossip waits until they have run.
@@ -151,12 +156,13 @@ class LiveScript:
             elif not file_name and not lessons.is_lesson(lines):
                 lines = [self._header, *lines]
             self._begin_change()
-            typed = typed_lines.in_file(lines)
-            self._source = ScriptSource(uuid4().hex, file_name, OriginalLesson(lines, typed), lines)
-            self._is_unsaved = False
+            lines, self._lesson, added = lesson_file.read(lines, self._lesson if is_edit else None)
+            self._source = ScriptSource(uuid4().hex, file_name, None if is_edit else self._lesson)
+            self._is_unsaved, self._is_rewritten = is_edit, True
             if queue.entries:
                 queue.clear()
-            self._rewrite(lines, typed, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
+            stop = lessons.first_stop(lines) if self._lesson.lines else len(lines)
+            queue.replace_all(self._script_lines(lines, added), stop)
             if has_header and queue.gossip is GossipMode.ON:
                 queue.treat_as_replay()
 
@@ -167,27 +173,25 @@ class LiveScript:
         """
         queue = self._queue
         with queue.changed:
-            old = queue.texts()
+            old, old_added = queue.texts(), self._added()
             keeps_place = place is not None and lessons.is_lesson(lines)
             if keeps_place and not is_same_lesson(old, lines, queue.released):
-                self.open(lines, self.file_name)
-                self._source, self._is_unsaved = self._source._replace(stored=()), True
+                self.open(lines, self.file_name, is_edit=True)
                 return
-            old_typed = {index for index, entry in enumerate(queue.entries) if entry["is_typed"]}
-            typed = typed_lines.after_edit(old, old_typed, lines)
             if lines != old:
                 self._begin_change()
-                self._source = self._source._replace(lesson=OriginalLesson(lines, typed))
+            lines, lesson, added = lesson_file.read(lines, self._lesson)
+            added |= self._change_lesson(lesson)
             if place is None or not keeps_place:
-                self._rewrite(lines, typed, len(lines))
-                return
-            place = min(place, queue.released)
-            if is_at_question:
-                stop = stop_after_edit(old, lines, place)
+                stop = len(lines)
+            elif is_at_question:
+                stop = stop_after_edit(old, lines, min(place, queue.released))
             else:
-                stop = stop_at_answer(old, lines, place, old_typed, typed)
-            self._rewrite(lines, typed, stop)
-            queue.replayed = queue.released
+                stop = stop_at_answer(old, lines, min(place, queue.released), old_added, added)
+            self._is_rewritten = True
+            queue.replace_all(self._script_lines(lines, added), stop)
+            if keeps_place:
+                queue.replayed = queue.released
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
@@ -197,11 +201,12 @@ class LiveScript:
             if after is not None and after < queue.released:
                 self._begin_change()
                 self._inserted = self._branch = after
-                queue.splice(after, len(queue.entries), _as_typed(lines), after + len(lines))
+                self._branch = after
+                self._type(lines, after, len(queue.entries))
             else:
                 if lines:
                     self._begin_change()
-                self._run_next(lines)
+                self._type(lines, queue.released, queue.released)
 
     def insert_earlier(self, lines: Sequence[str], after: int) -> None:
         """Go back to the first command that follows *after* lines, and execute *lines* ahead of it."""
@@ -209,23 +214,38 @@ class LiveScript:
             lines = lessons.as_added_to(self.lines(), lines)
             self._begin_change()
             self.go_back(lessons.next_command(self.lines(), after))
-            self._run_next(lines)
+            self._type(lines, self._queue.released, self._queue.released)
 
-    def restore_lesson(self, place: int) -> None:
-        """Return to the lesson's own run, at the step that follows *place* lines. Any other script stays as it is."""
+    def restore_lesson(self, place: int, answer: int | None = None) -> None:
+        """Return to the run that the *answer* in a line describes, at the step that follows *place* lines.
+
+        Any other script than a lesson stays as it is.
+        """
         queue = self._queue
         with queue.changed:
-            lesson = self._source.lesson
-            if not lesson.lines:
+            old = queue.texts()
+            if not self._lesson.lines:
                 return
-            stop = lesson.stop_after(queue.entries[: min(place, queue.released)])
-            stops_gossip = queue.gossip is GossipMode.ON and not lesson.allows_gossip
+            stops_gossip = "gossip" in deviations.of_run(self._lesson, queue.entries, queue.gossip)
             self._begin_change(stops_gossip)
-            memories = line_memory.after_edit(queue.entries, lesson.lines)
-            lines = [*map(ScriptLine, lesson.lines, count(), memories)]
+            added = self._change_lesson(self._lesson.restored(answer))
+            lines = [*self._lesson.lines]
+            while len(lines) - 1 in added:  # they follow the last answer
+                lines.pop()
+            lesson = self._lesson = LessonVersion(lines, self._lesson.bases)
+            stored = self._source.stored
+            self._is_unsaved = not stored or (stored.lines, [*stored.outdated]) != (lines, [*lesson.outdated])
+            stop = stop_after_edit(old, lines, min(place, queue.released))
             gossip = GossipMode.OFF if stops_gossip else None
-            is_unsaved = lesson.lines != self._source.stored
-            self._show(ScriptVersion(self._edition, self._source, lines, stop, is_unsaved, gossip))
+            self._show(self._version()._replace(lines=self._script_lines(lines, added), released=stop, gossip=gossip))
+
+    def keep_changes(self) -> None:
+        """Make every answer of a lesson belong to the commands that precede it now."""
+        with self._queue.changed:
+            if self._lesson.outdated:
+                self._begin_change()
+                self._lesson = LessonVersion(self._lesson.lines)
+                self._queue.publish()
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -245,7 +265,9 @@ class LiveScript:
         """Execute the next step of a lesson."""
         queue = self._queue
         with queue.changed:
-            queue.splice(queue.released, queue.released, [], lessons.next_stop(queue.texts(), queue.released))
+            starts = (step["commands"][0] for step in self._outline()["steps"])
+            stop = next((start for start in starts if start > queue.released), len(queue.entries))
+            queue.splice(queue.released, queue.released, [], stop)
 
     def go_back(self, place: int) -> None:
         """Return to the cluster after the first *place* lines. The later lines wait to be executed again."""
@@ -264,7 +286,7 @@ class LiveScript:
         """Record that the user has downloaded an edition of the script. Any later change stays unsaved."""
         with self._queue.changed:
             if edition == self._edition:
-                self._source, self._is_unsaved = self._source._replace(stored=self.lines()), False
+                self._source, self._is_unsaved = self._source._replace(stored=self._lesson), False
             self._queue.publish()
 
     def acknowledge(self) -> None:
@@ -277,7 +299,8 @@ class LiveScript:
     # -- the caller of these methods holds the lock ----------------------------------------------------------
 
     def _version(self) -> ScriptVersion:
-        return ScriptVersion(self._edition, self._source, self._queue.lines(), self._queue.released, self._is_unsaved)
+        queue = self._queue
+        return ScriptVersion(self._edition, self._source, self._lesson, queue.lines(), queue.released, self._is_unsaved)
 
     def _begin_change(self, stops_gossip: bool = False) -> None:
         """Keep the current version for `undo`. Every change of the lines starts with this."""
@@ -297,24 +320,34 @@ class LiveScript:
     def _show(self, version: ScriptVersion) -> None:
         """Make a version the current one, without animating it. Failures from outside are not repeated."""
         queue = self._queue
-        self._source, self._is_unsaved = version.source, version.is_unsaved
+        self._source, self._lesson, self._is_unsaved = version.source, version.lesson, version.is_unsaved
         if GossipMode.ON in (queue.gossip, version.gossip) or has_events(queue.entries):
             queue.clear()
         queue.gossip = version.gossip or queue.gossip
         queue.replace_all(version.lines, version.released)
         queue.replayed = queue.released
 
-    def _run_next(self, lines: Sequence[str]) -> None:
-        self._inserted = place = self._queue.released
-        self._queue.splice(place, place, _as_typed(lines), place + len(lines))
+    def _type(self, texts: Sequence[str], start: int, end: int) -> None:
+        """Replace a range of lines with the user's, and execute those."""
+        self._inserted = start
+        self._queue.splice(start, end, [*map(ScriptLine, texts)], start + len(texts))
+        if self._lesson.lines:
+            self._lesson = self._lesson.changed_to(self._queue.texts())
 
-    def _rewrite(self, texts: Sequence[str], typed: Container[int], released: int) -> None:
-        self._is_rewritten = True
-        origins = self._source.lesson.origins(texts, typed)
+    def _added(self) -> set[int]:
+        """Return the indexes of the lines that are not `in_lesson`."""
+        return {index for index, entry in enumerate(self._queue.entries) if not entry["in_lesson"]}
+
+    def _change_lesson(self, lesson: LessonVersion) -> set[int]:
+        """Make a version of the lesson the current one, and return where it has the `_added` lines."""
+        added, kept = self._added(), self._lesson.kept_in(lesson)
+        self._lesson = lesson
+        return {index for index, old in kept.items() if old in added}
+
+    def _script_lines(self, texts: Sequence[str], added: Container[int]) -> list[ScriptLine]:
         memories = line_memory.after_edit(self._queue.entries, texts)
-        lines = [ScriptLine(text, origins[index], memories[index], index in typed) for index, text in enumerate(texts)]
-        self._queue.replace_all(lines, released)
+        is_lesson = bool(self._lesson.lines)
+        return [ScriptLine(text, memories[index], is_lesson and index not in added) for index, text in enumerate(texts)]
 
-
-def _as_typed(texts: Sequence[str]) -> list[ScriptLine]:
-    return [ScriptLine(text, is_typed=True) for text in texts]
+    def _outline(self) -> Outline:
+        return read_outline(self._lesson.plain, self._added())

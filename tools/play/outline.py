@@ -2,7 +2,7 @@
 
 Text separates the commands into steps. Between two steps, the text up to the end of the last answer belongs to the
 first step, and the rest is the question of the second. An answer ends at a blank line. All text after the last step
-continues its answer.
+continues its answer. Commands between an answer and the next question belong to that question's step.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -62,7 +62,9 @@ def read_outline(script: Sequence[str], added: Container[int] = ()) -> Outline:
             problems += _slips_in_answer(lines, start, end, command)
         if command == len(lines):
             break
-        if not steps or answer or question:
+        if len(steps) > 1 and not (answer or steps[-1]["question"]):  # those commands have no text of their own
+            steps[-1]["question"] = question
+        elif not steps or answer or question:
             steps.append(LessonStep(question=question, commands=[], answer=[], answer_line=None, directions={}))
         steps[-1]["commands"].append(command)
         for line in lines[start:command]:
@@ -85,11 +87,11 @@ def _slips_in_answer(lines: Sequence[str], start: int, end: int, command: int) -
     touches_next_step = end == command
     follows_question = not has_answer([lines[texts[0]]])
     follows_blank_line = not all(map(comment_in, lines[start:opening]))
-    if touches_next_step and (follows_question or follows_blank_line):
-        is_next_step_answered = has_answer(lines[command : lessons.next_stop(lines, command)])
-        if opening != texts[0] or not is_next_step_answered:
-            yield opening, _TOO_EARLY
-            return
+    is_next_step_answered = has_answer(lines[command : lessons.next_stop(lines, command)])
+    is_misplaced = opening != texts[0] or (touches_next_step and not is_next_step_answered)
+    if is_misplaced and (follows_question or follows_blank_line):
+        yield opening, _TOO_EARLY
+        return
     rest = [index for index in texts if index > opening]
     page_starts = [index for index in rest if not comment_in(lines[index - 1]).lstrip("#").strip()]
     if page_starts:

@@ -2,24 +2,24 @@
 
 The file has the lines of the script, and a `gossip` line for each pull that background gossip made. No order of lines
 can repeat a pull that a command has overtaken, or a kill from outside. So the file runs in a scratch cluster, and
-each command that prints something else there than on the page gets a comment. In a user's own lesson, so does each
-command that was added to it, which then still counts as a change when the file is opened (see typed_lines.py).
+each command that prints something else there than on the page gets a comment.
+A lesson also gets those of lesson_file.py.
 
 These comments are notes (see lessons.py), so they are no part of a lesson's text. They cite no line number, and every
 Save replaces those of the previous one.
 """
 
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from base.system.display import printable
 from daadkvs import DaadkvsError
-from tools.play import lessons
+from tools.play import lesson_file, lessons
+from tools.play.answers import LessonVersion
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineResult, SavedDifference, SavedScript
 from tools.play.lessons import HEADER, SAVE_NOTE
 from tools.play.line_memory import has_run_with_gossip, output_of
-from tools.play.original_lesson import OriginalLesson
-from tools.play.typed_lines import TYPED_NOTE
 
 MAX_OUTPUT_LENGTH = 80
 """How many characters of an output a comment or the page's notice quotes."""
@@ -36,38 +36,28 @@ class _FileLine(NamedTuple):
     number: int
     """The entry's line number on the page."""
     is_pull: bool = False
-
-    @property
-    def is_added(self) -> bool:
-        """Whether it is a command that a lesson's author has not written."""
-        return self.is_pull or (self.entry["is_typed"] and lessons.is_command(self.text))
+    difference: tuple[str, str] | None = None
+    """The outputs on the page and in the file, if they differ."""
 
 
-def compose(entries: Sequence[Entry], lesson: OriginalLesson, header: str, execute: Execute) -> SavedScript:
+def compose(entries: Sequence[Entry], lesson: LessonVersion, header: str, execute: Execute) -> SavedScript:
     """Return the file for a script, and where its output differs from the page's. A failed check is only reported."""
-    lines = _with_pulls(entries)
-    results, failure = _check(lines, execute)
-    is_own_lesson = bool(lesson.lines) and not lesson.is_bundled
-    texts = [header] if needs_header(entries) else []
-    differences: list[SavedDifference] = []
-    for line, result in zip(lines, results, strict=True):
-        is_impossible_pull = line.is_pull and "error" in result
-        if is_impossible_pull:  # a replay skips it too
+    candidates = _with_pulls(entries)
+    results, failure = _check(candidates, execute)
+    lines = []
+    for line, result in zip(candidates, results, strict=True):
+        if line.is_pull and "error" in result:  # a replay skips it too
             continue
-        if is_own_lesson and line.is_added:
-            texts.append(TYPED_NOTE)
-        is_compared = bool(result) and not line.is_pull
-        if is_compared and output_of(result) != output_of(line.entry):
-            shown, printed = _describe_both(line.entry, result)
-            texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
-            differences.append({"line": line.number, "file_line": len(texts) + 1, "shown": shown, "printed": printed})
-        texts.append(line.text)
-    return {
-        "text": "".join(f"{text}\n" for text in texts),
-        "differences": differences,
-        "failure": failure,
-        "unfinished": _first_unfinished(entries),
-    }
+        differs = result and not line.is_pull and output_of(result) != output_of(line.entry)
+        lines.append(line._replace(difference=_describe_both(line.entry, result)) if differs else line)
+    text, differences = _write(lines, lesson, header if needs_header(entries) else "")
+    return {"text": text, "differences": differences, "failure": failure, "unfinished": _first_unfinished(entries)}
+
+
+def unchecked(entries: Sequence[Entry], lesson: LessonVersion, header: str) -> str:
+    """Return the file without running it."""
+    text, _ = _write(_with_pulls(entries), lesson, header if needs_header(entries) else "")
+    return text
 
 
 def needs_header(entries: Sequence[Entry]) -> bool:
@@ -78,6 +68,26 @@ def needs_header(entries: Sequence[Entry]) -> bool:
     if not entries or entries[0]["plain"].startswith(HEADER):
         return False
     return any(has_run_with_gossip(one["memory"]) or one["plain"].startswith("shapeConnection ") for one in entries)
+
+
+def _write(lines: Sequence[_FileLine], lesson: LessonVersion, header: str) -> tuple[str, list[SavedDifference]]:
+    added = frozenset(index for index, line in enumerate(lines) if line.is_pull or not line.entry["in_lesson"])
+    notes = _lesson_notes(lesson, tuple(line.text for line in lines), added) if lesson.lines else {}
+    texts = [header] if header else []
+    differences: list[SavedDifference] = []
+    for index, line in enumerate(lines):
+        texts += notes.get(index, ())
+        if line.difference:
+            shown, printed = line.difference
+            texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
+            differences.append({"line": line.number, "file_line": len(texts) + 1, "shown": shown, "printed": printed})
+        texts.append(line.text)
+    return "".join(f"{text}\n" for text in texts), differences
+
+
+@lru_cache(maxsize=1)  # every update of the page needs them
+def _lesson_notes(lesson: LessonVersion, lines: tuple[str, ...], added: frozenset[int]) -> dict[int, list[str]]:
+    return lesson_file.notes(lesson.changed_to(lines), added)
 
 
 def _check(lines: Sequence[_FileLine], execute: Execute) -> tuple[list[LineResult], str]:

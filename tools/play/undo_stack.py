@@ -1,24 +1,23 @@
 """The earlier and the undone versions of the script, for Undo and Redo."""
 
 from collections import deque
-from collections.abc import MutableSequence, Sequence
+from collections.abc import MutableSequence
 from typing import NamedTuple
 
+from tools.play.answers import LessonVersion
 from tools.play.gossip_mode import GossipMode
 from tools.play.line_queue import ScriptLine
-from tools.play.original_lesson import OriginalLesson
 
 MAX_UNDO = 200
 
 
 class ScriptSource(NamedTuple):
-    """Where a script came from. Its versions share this until another script is opened."""
+    """Where a script came from."""
 
     token: str
     file_name: str
-    lesson: OriginalLesson
-    stored: Sequence[str] = ()
-    """The lines of the file that was opened or saved last, if there is one."""
+    stored: LessonVersion | None = None
+    """The lesson as it was last opened from a file or saved."""
 
 
 class ScriptVersion(NamedTuple):
@@ -26,6 +25,7 @@ class ScriptVersion(NamedTuple):
 
     edition: int
     source: ScriptSource
+    lesson: LessonVersion
     lines: list[ScriptLine]
     released: int
     """How many of the lines run. The others wait."""

@@ -1,7 +1,6 @@
 """Where lessons stop, and whether the sample solutions work. test_goals.py has other attempts."""
 
 import os
-import random
 import signal
 from contextlib import closing
 from pathlib import Path
@@ -115,41 +114,18 @@ def run_of(play: PlayProcess) -> list[object]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
-def test_run_without_a_warning_is_the_lessons_own(seed: int, play: PlayProcess) -> None:
-    """The oracle is a run of the same steps in which the user does nothing."""
-    rng = random.Random(seed)
-    name = ("3-concurrent-writes", "4-revival", "1-partition")[seed]
-    play.post("lesson", name=name)
-    own_runs = []
-    for _ in range(4):
-        play.post("go-on")
-        own_runs.append(run_of(play))
-    play.post("lesson", name=name)
-    for own in own_runs:
-        play.post("go-on")
-        play.do(*rng.sample(["printStore 0", "killServer 77", "# Answer: no", "# why?", "", LET_GOSSIP], 3))
-        assert deviations(play) == {}
-        command = rng.choice(["put 10 colour pink", "get 10 colour", "joinServer 9", "breakConnection 0 1"])
-        play.do(command, "printStore 0")
-        assert deviations(play) == {"commands": command}
-        changed = run_of(play)
-        play.post("restore-lesson", place=len(play.lines()))
-        assert (run_of(play), deviations(play)) == (own, {})
-        play.post("undo")
-        assert (run_of(play), deviations(play)) == (changed, {"commands": command})
-        play.post("redo")
-
-
-@pytest.mark.long
-def test_saved_lesson_keeps_its_differences(play: PlayProcess) -> None:
-    lines = catalogue()["1-partition"].lines
-    at = lines.index("put 10 menu soup")
-    for new, first in ((["put 10 menu fish", lines[at]], "put 10 menu fish"), ([], "stabilize")):
-        open_file(play, [*lines[:at], *new, *lines[at + 1 :]], 1)
-        assert deviations(play) == {"commands": first}
-    open_file(play, [line.replace("put 10", "PUT  010") for line in lines], 1)
-    assert deviations(play) == {}
+def test_restored_run_is_the_lessons_own(play: PlayProcess) -> None:
+    """The oracle is a run of the same steps in which the user does nothing. test_answers.py tests the warnings."""
+    open_file(play, catalogue()["3-concurrent-writes"].lines, 2)
+    own = run_of(play)
+    open_file(play, catalogue()["3-concurrent-writes"].lines, 1)
+    play.do("put 10 colour pink", "joinServer 9")
+    play.post("go-on")
+    play.do("get 10 colour")
+    changed = run_of(play)
+    for path, expected in (("restore-lesson", own), ("undo", changed)):
+        play.post(path, place=len(play.lines()))
+        assert run_of(play) == expected
 
 
 @pytest.mark.long
@@ -167,46 +143,6 @@ def test_failure_differs_until_the_lesson_is_restored(tmp_path: Path) -> None:
 def test_lost_disk_differs_from_its_line_on(play: PlayProcess) -> None:
     open_file(play, catalogue()["6-lost-disk"].lines, 3)
     assert deviations(play) == {"disk": "#> now, in another terminal: rm -r DIR/server-1"}
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("start", ["editor", "file"])
-def test_text_that_the_user_wrote_is_the_lesson(start: str, play: PlayProcess) -> None:
-    step = ["", "# Is it there?", "put 10 k v", "# Answer: yes."]
-    lines = ["joinServer 0", "joinClient 10 0", *step]
-    if start == "file":
-        lines = [*catalogue()["2-sessions"].lines, *step]
-        open_file(play, lines, 9)
-        assert deviations(play) == {}
-    longer = [*lines, "", "# And now?", "get 10 k", "# Answer: v."]
-    for version in (lines, longer, [line.replace("k v", "k w") for line in longer]):
-        play.post("write", text="\n".join(version))
-        assert deviations(play) == {}
-    play.do("put 10 k typed")
-    assert deviations(play) == {"commands": "put 10 k typed"}
-    play.post("restore-lesson", place=len(play.lines()))
-    assert play.lines() == version
-    for _ in range(3):
-        play.post("undo")
-    play.post("restore-lesson", place=len(play.lines()))
-    assert play.lines() == longer
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["own", "bundled"])
-def test_typed_command_stays_a_change_in_a_saved_file(name: str, play: PlayProcess) -> None:
-    own = ["joinServer 0", "joinClient 10 0", "", "# Is it there?", "get 10 k", "# Answer: no."]
-    lines = own if name == "own" else catalogue()["1-partition"].lines
-    open_file(play, lines, 0)
-    play.do("put 10 k typed")
-    saved = play.save()["text"]
-    open_file(play, saved.splitlines(), 1)
-    assert deviations(play) == {"commands": "put 10 k typed"}
-    assert play.save()["text"] == saved
-    play.post("write", text=f"{saved}# A closing comment.")
-    assert deviations(play) == {"commands": "put 10 k typed"}
-    play.post("restore-lesson", place=0)
-    assert play.lines() == [*lines, "# A closing comment."]
 
 
 @pytest.mark.parametrize("name", catalogue())

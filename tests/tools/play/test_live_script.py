@@ -59,7 +59,7 @@ def test_replay_forgets_external_kill(play: PlayProcess) -> None:
 @pytest.mark.long
 def test_undo_and_redo_reach_every_change(play: PlayProcess) -> None:
     def version() -> tuple[object, ...]:
-        done = [(entry["text"], entry["origin"], entry.get("answer")) for entry in play.until_done()]
+        done = [(entry["text"], entry["in_lesson"], entry.get("answer")) for entry in play.until_done()]
         update = play.post("news", seen=0)
         return done, play.lines(), update["title"], update["unsaved"]
 

@@ -43,8 +43,20 @@ def test_instruction_is_no_question() -> None:
         ("stabilize|# Answer: a|# b||stabilize", [([], 1, ["Answer: a b"]), ([], 1, [])]),
         ("stabilize||# Answer: a|stabilize|# Answer: b", [([], 1, ["Answer: a"]), ([], 1, ["Answer: b"])]),
         ("stabilize|# Answer: a|#|# b||# Q?|stabilize", [([], 1, ["Answer: a", "b"]), (["Q?"], 1, [])]),
+        ("stabilize|# Answer: a|stabilize||# Q?|stabilize", [([], 1, ["Answer: a"]), (["Q?"], 2, [])]),
     ],
-    ids=["pages", "closing", "spellings", "gaps", "late question", "no commands", "no question", "tight", "long"],
+    ids=[
+        "pages",
+        "end",
+        "spellings",
+        "gaps",
+        "late question",
+        "no commands",
+        "no question",
+        "tight",
+        "long",
+        "no text",
+    ],
 )
 def test_placing(text: str, steps: list[tuple[list[str], int, list[str]]]) -> None:
     assert sketch(text) == steps
@@ -60,6 +72,8 @@ def test_placing(text: str, steps: list[tuple[list[str], int, list[str]]]) -> No
         ("stabilize|# Answer: a|# Q? Think.||stabilize", "# Q? Think.", "blank line"),
         ("# T|# Answer: a|stabilize", "# Answer: a", "after a step"),
         ("stabilize|# Q?|# Answer: a|stabilize", "# Answer: a", "after a step"),
+        ("stabilize||# Q?|# Answer: a||stabilize", "# Answer: a", "after a step"),
+        ("stabilize|# Answer: a||# Q?|# Answer: b||stabilize", "# Answer: b", "after a step"),
         ("stabilize||# Answer: a|stabilize", "# Answer: a", "after a step"),
         ("stabilize|# Answer: a||# Q?|# Answer: b|stabilize", "# Answer: b", "after a step"),
         ("# Play: show clock|stabilize", "# Play: show clock", "“# Play: show clocks”"),
@@ -94,15 +108,19 @@ def test_all_text_is_shown_in_order_or_named(seeds: range) -> None:
         steps, named = outline["steps"], {index for index, _ in outline["problems"]}
         shown = [lessons.title_of(lines)]
         for step in steps:
-            shown += [*step["question"], *(lines[index] for index in step["commands"]), *step["answer"]]
+            shown += [*step["question"], *step["answer"]]
         numbers = [*dict.fromkeys(map(int, re.findall(r"w(\d+)", " ".join(shown))))]
-        written = {index for index, line in enumerate(lines) if f"w{index}" in line and "#>" not in line}
+        written = {
+            index for index, line in enumerate(lines) if f"w{index}" in lessons.comment_in(line) and "#>" not in line
+        }
         assert numbers == sorted(numbers), seed
         assert written <= {*numbers, *named}, seed
 
-        # Run executes exactly one step, and the first waits for it if it has an answer.
+        # Each command is in one step, each step but the ends has text, and the first waits for Run if it has an answer.
         firsts = [step["commands"][0] for step in steps]
-        assert [lessons.next_stop(lines, first) for first in firsts] == [*firsts, len(lines)][1:], seed
+        commands = [index for index, line in enumerate(lines) if lessons.is_command(line)]
+        assert [index for step in steps for index in step["commands"]] == commands, seed
+        assert all(step["question"] or step["answer"] for step in steps[1:-1]), seed
         assert not steps or not steps[0]["answer"] or outline["opening"] in steps[0]["commands"], seed
 
         # A command that the user types at any stop moves no text.

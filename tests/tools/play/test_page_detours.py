@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import pytest
 from support.play_page import BRANCH_UNDO, enter, expect, open_lesson, paste, press, run_step, shown, texts
 from support.playing import PlayProcess
 
@@ -16,7 +15,6 @@ def test_commands_turn_no_page(page: Any, play: PlayProcess) -> None:
         play.post("do", lines=[f"get 10 key{number}"])
         shown(page, len(play.until_done()))
         assert texts(page, PAGE) == before
-        assert page.is_visible("#deviation")
         assert f"key{number}:ERR_KEY" in page.inner_text("#facts")
         assert texts(page, "#keys [aria-checked=true]") == [f"key{number}"]
         if before[-1] == "Next lesson":
@@ -59,7 +57,6 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_every_later_page_warns_until_the_lesson_is_restored(page: Any, play: PlayProcess) -> None:
     def check(warns: bool) -> None:
         page.locator("#deviation").wait_for(state="visible" if warns else "hidden")
@@ -70,7 +67,7 @@ def test_every_later_page_warns_until_the_lesson_is_restored(page: Any, play: Pl
     open_lesson(page, play, "1-partition")
     for _ in range(4):
         run_step(page)
-    enter(page, "printStore 0", "# my note")
+    enter(page, "versions 0", "# my note")
     expect(page, "#lines", "my note")
     assert page.is_hidden("#deviation")
     enter(page, "put 10 menu fish")
@@ -81,9 +78,14 @@ def test_every_later_page_warns_until_the_lesson_is_restored(page: Any, play: Pl
         press(page, "PageDown", "Next" if label == "Run" else "Run|Next")
         assert page.is_visible("#deviation") and "my note" not in page.inner_text("#narration")
     last_page = texts(page, PAGE)
-    for control, warns in (("#deviation button", False), ("#undo", True)):
+    for control, warns in (("#deviation :text('Restore')", False), ("#undo", True)):
         page.click(control)
         check(warns)
+    page.click("#deviation :text('Keep the change')")
+    page.locator("#deviation").wait_for(state="hidden")
+    assert texts(page, PAGE) == last_page and "put 10 menu fish" in play.lines()
+    page.click("#undo")
+    check(warns=True)
     page.click("#lines button:has-text('put 12 menu pizza')")
     page.locator("#deviation").wait_for(state="hidden")
 
@@ -95,7 +97,7 @@ def test_lesson_is_restored_at_the_earlier_step_on_the_screen(page: Any, play: P
         run_step(page)
     page.click("#lines button:has-text('breakConnection 2 1')")
     expect(page, "#topic", "step 2")
-    page.click("#deviation button")
+    page.click("#deviation :text('Restore')")
     page.locator("#deviation").wait_for(state="hidden")
     expect(page, "#sentence", "Answer: updates cross")
     assert "put 10 menu fish" not in play.lines()

@@ -95,8 +95,10 @@ def test_warning_of_save_stays_until_it_is_dismissed(page: Any, play: PlayProces
 
 
 def test_script_is_saved_without_the_server(page: Any, play: PlayProcess) -> None:
-    lines = [entry["text"] for entry in play.do("put 10 k red")]
-    shown(page, len(lines))
-    page.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
-    assert page.evaluate(SAVED_TEXT).splitlines() == lines
-    expect(page, "#notice", "could not be checked: no connection")
+    for script in ("new", "lesson"):  # a lesson's file has notes
+        play.post(script, name="first-steps")
+        page.reload()
+        shown(page, len(play.do("put 10 k red")))
+        page.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
+        assert page.evaluate(SAVED_TEXT) == play.save()["text"]
+        expect(page, "#notice", "could not be checked: no connection")

@@ -78,16 +78,21 @@ def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
     assert page.is_hidden("#deviation") and page.is_hidden("#result")
     last = move(page, play, "#go-on")
     assert last[1:] == ["Summary: that is all.", "More"]
-    enter(page, "put 5 k mine")
-    expect(page, "#deviation", "your changes")
-    shown(page, len(play.until_done()))
+    play.do("put 5 k mine")
+    shown(page, len(play.lines()))
     assert texts(page, "#topic, #sentence, #go-on") == last
-    page.click("#deviation button")
-    page.locator("#deviation").wait_for(state="hidden")
-    assert play.lines() == (FIRST + SECOND).splitlines()
     earlier = [move(page, play, "#go-back")[1] for _ in range(5)]
     assert earlier == ["answer: v.", "And get?", "Answer: nothing.", "What does put print?", "An introduction."]
     assert page.is_disabled("#go-back")
+
+
+def test_step_that_is_appended_after_a_typed_command_comes_next(page: Any, play: PlayProcess) -> None:
+    edit(page, "\n".join(play.lines()), FIRST.rstrip())
+    run_step(page)
+    shown(page, len(play.do("put 5 k mine")))
+    edit(page, "mine\n", "mine\n" + SECOND)
+    expect(page, "#topic", "step 1 of 2")
+    assert move(page, play, "#go-on") == ["My lesson · step 2 of 2", "And get?", "Run"]
 
 
 def test_edit_hides_no_change_and_reveals_no_answer(page: Any, play: PlayProcess) -> None:

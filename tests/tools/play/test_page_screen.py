@@ -128,21 +128,18 @@ def test_restored_lesson_shows_its_own_key(page: Any, play: PlayProcess) -> None
     for key, label in (("PageUp", "Next"), ("PageUp", "Run"), ("PageDown", "Next")):
         press(page, key, label)
     run_step(page)
-    page.click("#deviation button")
+    page.click("#deviation :text('Restore')")
     page.locator("#deviation").wait_for(state="hidden")
     shown(page, len(play.until_done()))
     assert texts(page, "#keys [aria-checked=true]") == ["shape"]
 
 
-@pytest.mark.parametrize("removed", ["put 10 colour blue\n", "get 11 colour\n\n# Answer: still"])
-def test_question_warns_if_its_step_has_changed(page: Any, play: PlayProcess, removed: str) -> None:
-    skip_steps(page, play, "first-steps", 5)
-    edit(page, removed, removed.partition("\n")[2])
+def test_edit_of_an_earlier_step_warns_at_the_same_question(page: Any, play: PlayProcess) -> None:
+    skip_steps(page, play, "first-steps", 1)
+    edit(page, "put 10 colour red", "put 10 colour pink")
+    expect(page, "#deviation", "your changes")
     shown(page, len(play.until_done()))
-    assert page.is_hidden("#deviation")
-    page.click("#go-on")
-    expect(page, "#sentence", "replaces red with blue")
-    assert (page.inner_text("#go-on"), page.is_visible("#deviation")) == ("Run", True)
+    assert "What does client 10 get?" in page.inner_text("#sentence") and page.inner_text("#go-on") == "Run"
 
 
 def test_errors_of_an_edit_are_in_view(page: Any, play: PlayProcess) -> None:

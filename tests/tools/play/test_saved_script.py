@@ -15,10 +15,10 @@ from support.generated_lessons import generated_lesson
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess, played
 
 from scripts.dev.driver import processes, run, wait_until
+from tools.play.answers import LessonVersion
 from tools.play.entries import DONE, WAITING
 from tools.play.lessons import HEADER, SAVE_NOTE, catalogue, is_command
 from tools.play.line_queue import ScriptLine
-from tools.play.original_lesson import OriginalLesson
 from tools.play.outline import read_outline
 from tools.play.saved_script import compose
 from tools.play.scratch_clusters import ScratchClusters
@@ -26,7 +26,7 @@ from tools.play.scratch_clusters import ScratchClusters
 pytestmark = pytest.mark.long
 
 PAIR = ("joinServer 0", "joinServer 1", "joinClient 10 0", "joinClient 11 1")
-NO_LESSON = OriginalLesson([])
+NO_LESSON = LessonVersion()
 
 
 def line(text: str, pulls: list[tuple[int, int]] | None = None, **fields: Any) -> Any:

@@ -1,24 +1,31 @@
-// The warning on a lesson's page once the run differs from the lesson's own (see ../original_lesson.py).
+// The warning on a lesson's page that may not describe the user's run (see ../deviations.py).
 
 import { button, element } from "./elements.js";
 
-const CAUSES = { commands: "your changes", gossip: "gossip", failure: "the failure of a process" };
+const CAUSES = { gossip: "gossip", failure: "the failure of a process" };
 const DISK = "This page describes the lesson with a server’s data deleted, which is not possible here.";
 
 const alternatives = new Intl.ListFormat("en-GB", { type: "disjunction" });
 
 /** Returns the contents of the warning for the step on the screen, which are empty if it needs none. */
-export function deviationWarning({ status, line, step }, restoreLesson) {
-  const lastLine = Math.max(line, step.lastCommand + 1); // a removed command affects the line that followed it
-  const applies = (cause) => status.deviations[cause] <= lastLine;
-  const names = Object.entries(CAUSES).flatMap(([cause, name]) => (applies(cause) ? name : []));
+export function deviationWarning({ status, line, command, step }, { restoreLesson, keepChange }) {
+  // A command that the user adds at an answer belongs to the next step, but the diagram shows it already.
+  const latestStep = status.outline.steps.findLastIndex(({ commands }) => commands[0] <= command);
+  const outdated = status.outdated[step.index] ?? status.outdated[Math.max(step.index, latestStep)];
+  const applies = (cause) => status.deviations[cause] <= Math.max(line, step.lastCommand + 1);
+  const others = Object.entries(CAUSES).flatMap(([cause, name]) => (applies(cause) ? name : []));
+  const names = outdated ? ["your changes", ...others] : others;
   const sentences = [
     names.length && `This page describes the lesson without ${alternatives.format(names)}.`,
     applies("disk") && DISK,
   ].filter(Boolean);
+  const restore = button("Restore the lesson", () => restoreLesson(outdated?.line), {
+    title: "Return to the lesson’s own run at this step",
+    "data-answer": outdated?.line ?? null, // an equal button would not be replaced
+  });
   return [
     sentences.length && element("span", {}, sentences.join(" ")),
-    names.length &&
-      button("Restore the lesson", restoreLesson, { title: "Return to the lesson’s own run at this step" }),
+    (outdated?.can_restore || others.length) && restore,
+    outdated && button("Keep the change", keepChange, { title: "Make the changed commands part of the lesson" }),
   ];
 }

@@ -25,7 +25,7 @@ function hopFacts({ timeline, playback, format }, { firstCommand, puller }) {
 }
 
 /** Returns the caption (see caption.js) for the view's step, or null if there is none. `place` is a LessonPlace, and
- *  `actions` has the functions nextLesson, redraw, restoreLesson and showLessons. */
+ *  `actions` has the functions keepChange, nextLesson, redraw, restoreLesson and showLessons. */
 export function lessonCaption(view, place, actions) {
   const { status, playback, step } = view;
   if (!step) return null;
@@ -47,7 +47,7 @@ export function lessonCaption(view, place, actions) {
   const content = {
     step,
     topic: title,
-    warning: deviationWarning(view, actions.restoreLesson),
+    warning: deviationWarning(view, actions),
     sentence: paragraphs[page] || (index > total ? "The lesson is over. Keep experimenting, or try an exercise." : ""),
     facts: [
       ...hopFacts(view, step),

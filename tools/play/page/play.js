@@ -81,6 +81,7 @@ const queries = new Queries(scheduleRender);
 const caption = new Caption({
   advance,
   goBack: (lines) => send("go-back", { lines }),
+  keepChange,
   nextLesson: () => dialogs.nextLesson(),
   redraw: scheduleRender,
   restoreLesson,
@@ -100,13 +101,19 @@ function run(commands) {
   return sender.run(commands, step && (() => caption.place.returnTo(step)));
 }
 
-/** Replaces the user's run with the lesson's own, at the step on the screen. */
-async function restoreLesson() {
+/** Replaces the user's run with the one that the `answer` in a line describes, at the step on the screen. */
+async function restoreLesson(answer) {
   const { earlierLine } = playback;
   const { step } = currentView();
-  const isRestored = await send("restore-lesson", { place: earlierLine === null ? status.count : earlierLine + 1 });
+  const place = earlierLine === null ? status.count : earlierLine + 1;
+  const isRestored = await send("restore-lesson", { place, answer });
   if (isRestored) selectKey(null);
   if (isRestored && earlierLine !== null) caption.place.returnTo(step);
+  byId("narration").focus({ preventScroll: true }); // the button is gone
+}
+
+async function keepChange() {
+  await send("keep-changes");
   byId("narration").focus({ preventScroll: true }); // the button is gone
 }
 
@@ -189,7 +196,7 @@ function showFlash(notice) {
 function currentKey(entries, keys, step) {
   const lastUse = entries.findLastIndex(({ key }) => key);
   if (keys.includes(viewState.key?.key) && viewState.key.line >= lastUse) return viewState.key.key;
-  if (step?.key && (lastUse < step.firstCommand || entries[lastUse].origin !== null)) return step.key;
+  if (step?.key && (lastUse < step.firstCommand || entries[lastUse].in_lesson)) return step.key;
   if (step?.firstKey && lastUse < step.firstCommand) return step.firstKey;
   const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
   const [meeting] = frames.flatMap(({ notes }) => notes.flatMap(({ meetings = [] }) => meetings));

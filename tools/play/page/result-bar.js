@@ -35,11 +35,11 @@ function scriptErrors({ timeline, playback, status, step }) {
 /** Returns the output of the line on the screen, and of those that were entered with it: errors first, and then the
  *  latest. The caption has the output of a lesson's own lines. */
 function latestResults({ timeline, playback, status, command }) {
-  const isEntered = status.inserted !== null && timeline.entries[command]?.origin === null;
+  const isEntered = status.inserted !== null && timeline.entries[command]?.in_lesson === false;
   const first = Math.max(0, isEntered ? Math.min(status.inserted, command) : command);
   return timeline.entries
     .slice(first, playback.finished + 1)
-    .filter((entry) => entry.origin === null && outputOf(entry).length)
+    .filter((entry) => !entry.in_lesson && outputOf(entry).length)
     .filter((entry) => !status.rewritten || !("error" in entry)) // scriptErrors has those
     .reverse()
     .sort((a, b) => ("error" in b) - ("error" in a));

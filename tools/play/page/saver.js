@@ -64,7 +64,8 @@ export class Saver {
 
   /** Returns the file as far as the page knows it, so that no work is lost with the server. */
   #uncheckedText() {
-    const { header } = this.page.status();
+    const { header, lesson_file } = this.page.status();
+    if (lesson_file) return lesson_file;
     const entries = this.timeline.entries.filter(({ plain }) => !plain.startsWith(SAVE_NOTE));
     const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
     const lines = entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);

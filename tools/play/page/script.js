@@ -111,7 +111,7 @@ export class ScriptList {
     }
     for (const { node } of this.rows.splice(ranges.length)) node.remove();
     if (focused) moveFocus(this.list.querySelector(`[data-index="${focused}"]`), { preventScroll: true });
-    const isHeldUp = ({ state, origin }) => view.isStalled && state === QUEUED && origin === null;
+    const isHeldUp = ({ state, in_lesson }) => view.isStalled && state === QUEUED && !in_lesson;
     const heldUp = ranges.findLastIndex(({ last }) => isHeldUp(timeline.entries[last]));
     const progress = `${finished} ${command} ${lastLine} ${heldUp}`;
     if (progress !== this.progress && playback.rewound === null) this.scrollDown(this.rows[heldUp]?.node);
