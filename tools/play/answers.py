@@ -8,7 +8,7 @@ An answer is recognised by its words. Rewording it gives it a new basis, but a c
 Lines are given by their indexes.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from difflib import SequenceMatcher
 from hashlib import sha256
 from itertools import accumulate, product, takewhile
@@ -39,20 +39,30 @@ class Basis(NamedTuple):
 class LessonVersion:
     """The lines of a lesson, and the basis of each answer by its first line. It is immutable."""
 
-    def __init__(self, lines: Sequence[str] = (), bases: Mapping[int, Basis] | None = None) -> None:
-        """An answer that is not in *bases* belongs to these lines. A script that is not a lesson has no lines here."""
+    def __init__(
+        self, lines: Sequence[str] = (), bases: Mapping[int, Basis] | None = None, checksums: Iterable[str] = ()
+    ) -> None:
+        """An answer belongs to these lines unless it is in *bases*, or a file has given its checksum, in order.
+
+        A script that is not a lesson has no lines here.
+        """
         self.lines = [*lines] if lessons.is_lesson(lines) else []
         self.plain = [*map(lessons.plain, self.lines)]
         self.bases: dict[int, Basis] = {}
         self.outdated: dict[int, Basis] = {}
-        commands = sha256()
+        commands, given = sha256(), iter(checksums)
         for line, plain in enumerate(self.plain):
             if is_command(plain):
                 commands.update(f"{plain}\n".encode())
             elif has_answer([plain]):
-                self.bases[line] = Basis(self._wordings(line)[-1], commands.hexdigest()[:12], self, line)
-                if bases and line in bases and bases[line].checksum != self.bases[line].checksum:
-                    self.bases[line] = self.outdated[line] = bases[line]
+                checksum, wordings = commands.hexdigest()[:12], self._wordings(line)
+                own = Basis(wordings[-1], next(given, checksum), self, line)
+                basis = bases.get(line, own) if bases else own
+                if basis.checksum == checksum:
+                    self.bases[line] = own._replace(checksum=checksum)
+                else:
+                    words = basis.words if basis.words in wordings else own.words
+                    self.bases[line] = self.outdated[line] = basis._replace(words=words)
 
     def changed_to(self, lines: Sequence[str]) -> LessonVersion:
         """Return the next version, in which each answer that is still there, even in another place, keeps its basis."""
@@ -80,21 +90,19 @@ class LessonVersion:
         bases = [basis for line, basis in self.outdated.items() if line >= (answer or 0) and self.can_restore(line)]
         if not bases:
             return self
-        wanted = bases[0].commands
-        old = [basis for basis in bases if basis.commands[: len(wanted)] == wanted][-1].lesson
+        first, *later = bases
+        old = next((basis.lesson for basis in reversed(later) if basis.lesson._agrees_with(first)), first.lesson)
         answers = {self.plain[line] for line in self.outdated}  # one may have been moved past a command
         lines: list[str] = []
-        returned: dict[int, Basis] = {}
+        found: dict[int, Basis] = {}
         for tag, old_start, old_end, start, end in old._compare(self).get_opcodes():
             affected = [*old.plain[old_start:old_end], *self.plain[start:end]]
-            is_reverted = tag != "equal" and any(is_command(line) or line in answers for line in affected)
-            if is_reverted and old_start <= max(old.bases):
-                shift = len(lines) - old_start
-                returned |= {line + shift: one for line, one in old.outdated.items() if old_start <= line < old_end}
-                lines += old.lines[old_start:old_end]
-            else:
-                lines += self.lines[start:end]
-        return LessonVersion(lines, returned | self._bases_in(lines))
+            has_commands = tag != "equal" and any(is_command(line) or line in answers for line in affected)
+            is_reverted = has_commands and old_start <= max(old.bases)
+            source, part = (old, range(old_start, old_end)) if is_reverted else (self, range(start, end))
+            found |= {at: source.bases[line] for at, line in enumerate(part, len(lines)) if line in source.bases}
+            lines += (source.lines[line] for line in part)
+        return LessonVersion(lines, found | self._bases_in(lines))
 
     def _bases_in(self, lines: Sequence[str]) -> dict[int, Basis]:
         """Find the answers among other lines. Of several with the same words, one in its old place comes first."""
@@ -106,6 +114,11 @@ class LessonVersion:
             if line not in found and old in unclaimed and unclaimed[old].words in wordings[line]:
                 found[line] = unclaimed.pop(old)
         return found
+
+    def _agrees_with(self, basis: Basis) -> bool:
+        """Return whether this version has an answer after the commands that it was written for."""
+        lines = (line for line, own in self.bases.items() if own.words == basis.words)
+        return any(self.commands_before(line) == basis.commands for line in lines)
 
     def _compare(self, new: LessonVersion) -> SequenceMatcher[str]:
         return SequenceMatcher(None, self.plain, new.plain, autojunk=False)

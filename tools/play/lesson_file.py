@@ -31,21 +31,18 @@ def read(text: Sequence[str], previous: LessonVersion | None = None) -> LessonFi
     """Read any script. If it is an edit of a *previous* version, the answers of that keep their commands."""
     if not lessons.is_lesson(text):
         return LessonFile([*text], LessonVersion(), set())
-    lines, original, checksums = _without_notes(text)
+    lines, original, marks = _without_notes(text)
     is_edit = previous is not None and bool(previous.lines)
     if len(lines) == len(text) and not is_edit:
         original = _bundled_original(lines) or lines
-    before = LessonVersion(original)
-    lesson = before.changed_to(lines)
-    bases = lesson.outdated
-    if checksums:
-        marked = {min((one for one in lesson.bases if one >= at), default=-1): mark for at, mark in checksums.items()}
-        bases = {line: basis._replace(checksum=marked[line]) for line, basis in lesson.bases.items() if line in marked}
-    if previous:
-        bases = previous.changed_to(lines).outdated | bases
+    current = LessonVersion(lines).bases
+    checksums = [mark or basis.checksum for mark, basis in zip(marks, current.values(), strict=True)]
+    before = LessonVersion(original, checksums=checksums if any(marks) else ())
+    bases = LessonVersion(lines, dict(zip(current, before.bases.values(), strict=False))).outdated
+    lesson = LessonVersion(lines, previous.changed_to(lines).outdated | bases if previous else bases)
     kept = before.kept_in(lesson)
     added = {index for index, line in enumerate(lines) if is_command(line) and index not in kept}
-    return LessonFile(lines, LessonVersion(lines, bases), added)
+    return LessonFile(lines, lesson, added)
 
 
 def notes(lesson: LessonVersion, added: Container[int] = ()) -> dict[int, list[str]]:
@@ -57,9 +54,8 @@ def notes(lesson: LessonVersion, added: Container[int] = ()) -> dict[int, list[s
     expected = 0
     for line, text in enumerate(lesson.lines):
         if line in kept:
-            found[line] += [
-                REMOVED + command for command in original.plain[expected : kept[line]] if is_command(command)
-            ]
+            removed = filter(is_command, original.plain[expected : kept[line]])
+            found[line] += (REMOVED + command for command in removed)
             expected = kept[line] + 1
         if is_command(text) and (line not in kept or (line in added and line > last_text)):
             found[line].append(ADDED)
@@ -70,12 +66,12 @@ def notes(lesson: LessonVersion, added: Container[int] = ()) -> dict[int, list[s
     return found
 
 
-def _without_notes(text: Sequence[str]) -> tuple[list[str], list[str], dict[int, str]]:
-    """Return a file's other lines, the lesson as it was, and each checksum by the index of the line after it."""
+def _without_notes(text: Sequence[str]) -> tuple[list[str], list[str], list[str]]:
+    """Return a file's other lines, the lesson as it was, and the checksum of each answer, or ""."""
     lines: list[str] = []
     original: list[str] = []
-    checksums: dict[int, str] = {}
-    is_added = False
+    checksums: list[str] = []
+    checksum, is_added = "", False
     for line in text:
         note = comment_in(line)
         if note == ADDED:
@@ -83,9 +79,12 @@ def _without_notes(text: Sequence[str]) -> tuple[list[str], list[str], dict[int,
         elif note.startswith(REMOVED):
             original.append(note.removeprefix(REMOVED))
         elif note.startswith(OUTDATED):
-            checksums[len(lines)] = note.removeprefix(OUTDATED)
+            checksum = note.removeprefix(OUTDATED)
         elif note != KEPT:
             lines.append(line)
+            if lessons.has_answer([line]):
+                checksums.append(checksum)
+                checksum = ""
             if is_added and is_command(line):
                 is_added = False
             else:

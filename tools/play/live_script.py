@@ -145,8 +145,9 @@ class LiveScript:
     def open(self, lines: Sequence[str], file_name: str = "", is_edit: bool = False) -> None:
         """Load a script. A lesson stops after its setup. If it *is_edit*, it comes from the editor and not from a file.
 
-        A file or a lesson keeps its line numbers. Any other script gets a header that says how to run it. A file with
-        that header already has its `gossip` lines, so background gossip waits until they have run.
+        A file or a lesson keeps its line numbers, apart from the notes of lesson_file.py. Any other script gets a
+        header that says how to run it. A file with that header already has its `gossip` lines, so background gossip
+        waits until they have run.
         """
         queue = self._queue
         with queue.changed:
@@ -200,7 +201,6 @@ class LiveScript:
             lines = lessons.as_added_to(queue.texts()[:after], lines)
             if after is not None and after < queue.released:
                 self._begin_change()
-                self._inserted = self._branch = after
                 self._branch = after
                 self._type(lines, after, len(queue.entries))
             else:

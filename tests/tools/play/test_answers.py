@@ -307,6 +307,15 @@ def test_other_spelling_or_a_command_after_the_last_answer_is_no_change(page: Pa
     assert (page.warnings(), page.update()["outline"]["problems"]) == ("...", [])
 
 
+def test_comment_that_a_command_separates_from_an_answer_is_no_rewording(page: Page) -> None:
+    page.open(OWN)
+    page.edit("colour red", "colour pink")
+    page.edit("# Answer: red.\n", "# Answer: red.\nstabilize\n# Look.\n")
+    page.open(page.save())
+    page.write([*page.lines(), "# The end."])
+    assert page.warnings() == "!!!"
+
+
 def test_adapted_copy_of_a_bundled_lesson_is_the_teachers_own(page: Page) -> None:
     page.open(FIRST_STEPS.replace("green", "mint").replace("Answer: no. A real", "Answer: not at all. A real"))
     assert page.warnings() == "......."
