@@ -35,6 +35,17 @@ PLAIN_REQUESTS = {
     "/acknowledge": LiveScript.acknowledge,
 }
 
+INSTEAD_OF_COMMAND = {
+    "status": "the diagram shows the cluster; click a node for its details",
+    "report": "press Report",
+    "reset": "press Open, then New script",
+    "run": "press Open to run a file",
+    "step": "press Open to run a file, then Pause and Step",
+    "pausegossip": "switch Gossip off",
+    "resumegossip": "switch Gossip on",
+}
+"""What the page offers in place of the interactive commands of the terminal, by their names in lower case."""
+
 
 class InputError(Exception):
     """The user asked for something that cannot be done. The page shows the message."""
@@ -208,5 +219,9 @@ def _validate(line: str) -> None:
         if (command := grammar.parse(line.encode())) is not None:
             command.check_known(where="")
     except grammar.CommandError as error:
+        name = line.partition(" ")[0]
+        if name.lower() in map(str.lower, grammar.INTERACTIVE_COMMANDS):
+            instead = INSTEAD_OF_COMMAND.get(name.lower(), "it works only in the terminal")
+            raise InputError(f"this page has no command {name}; {instead}") from error
         advice = suggest_fix(line.encode())
         raise InputError(f"{error}; {advice}" if advice else f"{error}") from error

@@ -118,3 +118,9 @@ def test_json_commands_are_not_script_commands(play: PlayProcess) -> None:
     entries = play.until_done()
     assert [entry["type"] for entry in entries] == ["ok", "error", "error", "ok", "ok"]
     assert entries[-1]["version"] == 5
+
+
+@pytest.mark.long
+def test_commands_of_the_terminal_name_the_pages_own_controls(play: PlayProcess) -> None:
+    for line, hint in (("report x.html", "press Report"), ("RESET", "New script"), ("quit", "only in the terminal")):
+        assert hint in play.post("do", lines=[line])["refused"]
