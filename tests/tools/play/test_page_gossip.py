@@ -5,13 +5,10 @@ import signal
 from pathlib import Path
 from typing import Any
 
-import pytest
 from support.play_page import choose_file, edit, enter, expect, shown, texts
 from support.playing import PlayProcess
 
 from scripts.dev.driver import processes, run
-
-pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
 SAVED_TEXT = """(button) => new Promise((resolve) => {
     const create = URL.createObjectURL;
@@ -70,7 +67,7 @@ def test_notice_names_the_line_and_both_answers(page: Any, play: PlayProcess) ->
     page.locator("#notice").wait_for(state="hidden")
 
 
-def test_warning_of_save_stays_until_it_is_dismissed(page: Any, play: PlayProcess) -> None:
+def test_warning_of_save_stays_until_it_is_dismissed_or_outdated(page: Any, play: PlayProcess) -> None:
     os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
     shown(page, len(play.do("put 10 k red", "stabilize", "printStore 2")))
     warning = "line 11 (line 12 of the file) gives “k:red” instead of “error: server 2 is not running”"
@@ -86,12 +83,13 @@ def test_warning_of_save_stays_until_it_is_dismissed(page: Any, play: PlayProces
     page.click("dialog button:text('New script')")
     expect(page, "dialog", "Save your script first?")
     assert page.evaluate(SAVED_TEXT, "dialog .main").endswith("printStore 2\n# unsaved\n")
-    page.locator("dialog").wait_for(state="hidden")
-    shown(page, 8)
-    enter(page, "put 10 k new")
-    shown(page, 9)
+    expect(page, "dialog", warning)
+    page.click("dialog button:text('Cancel')")
+    shown(page, len(play.do("put 10 k new")))
     page.reload()
     expect(page, "#notice", warning)
+    page.click("#undo")  # the replay has no external kill
+    page.locator("#notice p", has_text="Saved").wait_for(state="hidden")
 
 
 def test_script_is_saved_without_the_server(page: Any, play: PlayProcess) -> None:

@@ -69,10 +69,12 @@ export class Dialogs {
     const saveAndReplace = async () => {
       message.textContent = "The script is being checked and saved…";
       saveButton.disabled = true;
-      const isSaved = await this.script.save();
+      const saved = await this.script.save();
       const isCancelled = !this.dialog.open || !message.isConnected;
       if (isCancelled) return;
-      return isSaved ? replace() : this.close();
+      if (!saved.warning) return saved ? replace() : this.close();
+      const warning = element("p", { role: "alert" }, saved.warning); // its notice goes with this script
+      this.show("Saved with a warning", warning, [button("Continue", replace, { class: "main" })]);
     };
     const saveButton = button("Save", saveAndReplace, { class: "main" });
     this.show("Save your script first?", message, [button("Discard", replace), saveButton]);

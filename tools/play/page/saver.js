@@ -21,7 +21,7 @@ export class Saver {
     Object.assign(this, { timeline, sender, page });
   }
 
-  /** Downloads the script, and returns whether it has. Other requests don't wait for this. */
+  /** Downloads the script, and returns {warning} if it has, or else false. Other requests don't wait for this. */
   async save() {
     await this.sender.settled();
     const { token, edition } = this.page.status();
@@ -38,11 +38,13 @@ export class Saver {
     }
   }
 
-  /** Returns the notice about Save, or null. A warning outlasts the script, until it is dismissed or a Save replaces it. */
+  /** Returns the notice about Save, or null. A warning compares the file with the cluster on the page, so it goes with
+   *  that cluster, unless it is dismissed or a Save replaces it first. */
   notice() {
     if (this.#isSlow) return { text: "Saving: the script is being checked…" };
-    if (!viewState.saveWarning) return null;
-    return { text: viewState.saveWarning, label: "OK", action: () => this.#warn(null) };
+    const { text, generation } = viewState.saveWarning ?? {};
+    if (!text || generation !== this.page.status().generation) return null;
+    return { text, label: "OK", action: () => this.#warn(null) };
   }
 
   async #download(token) {
@@ -59,7 +61,7 @@ export class Saver {
     this.#warn(warning);
     this.page.showFlash(warning ? null : { text: `${SAVED}.` });
     if (saved.edition) await this.sender.replace("saved", { edition: saved.edition }).catch(() => {}); // it has the file
-    return true;
+    return { warning };
   }
 
   /** Returns the file as far as the page knows it, so that no work is lost with the server. */
@@ -74,7 +76,7 @@ export class Saver {
   }
 
   #warn(text) {
-    viewState.saveWarning = text;
+    viewState.saveWarning = { text, generation: this.page.status().generation };
     this.page.redraw();
   }
 

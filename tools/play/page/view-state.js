@@ -24,7 +24,7 @@ export const viewState = {
   ...scriptChoices(),
   drafts: {}, // a field's name → the text that the user has typed into it, until a command has used that
   sections: [], // the ids of the panel's sections that the user has opened, the latest last
-  saveWarning: null, // what is wrong with the latest saved file, until the user has dismissed that
+  saveWarning: null, // {text, generation}: what is wrong with the latest saved file; see saver.js
   editions: {}, // an edition of the script → the {line, place, key} at which the user left it
 };
 
