@@ -172,6 +172,15 @@ def test_versions_is_answered_outside_the_script(page: Any, play: PlayProcess) -
     expect(page, "#refusal", "versions id [key]")
     assert play.until_done() == entries
 
+    large = [f"{'9' * 17}{digit}" for digit in range(3)]
+    lines = [f"joinServer {one}\njoinClient {one[-1]} {one}\nput {one[-1]} k v" for one in large]
+    play.post("write", text="\n".join(lines))
+    shown(page, len(play.until_done()))
+    page.click("#clocks")
+    enter(page, f"versions {large[0]}")
+    expect(page, "#query th", "S…992")
+    assert page.locator("#panel").evaluate("panel => panel.scrollWidth <= panel.clientWidth")
+
 
 def test_server_ticks_before_the_reply_reaches_the_client(page: Any, play: PlayProcess) -> None:
     page.click("#clocks")

@@ -1,7 +1,7 @@
 // Merges and formats vector clocks.
 
 import { abridged } from "../../report/page/omissions.js";
-import { element } from "./elements.js";
+import { element, shortId } from "./elements.js";
 import { compareIds } from "./state.js";
 
 const MAX_COLUMNS = 6;
@@ -21,7 +21,7 @@ function sorted(replicas) {
 /** Returns "S1" for server 1, and "S1′" after its first restart. */
 function heading(replica) {
   const [server, restarts] = replica.split(".");
-  return `S${server}${["", "′", "″", "‴"][restarts] ?? `(${restarts})`}`;
+  return `S${shortId(server)}${["", "′", "″", "‴"][restarts] ?? `(${restarts})`}`;
 }
 
 /** Returns the heading of a server's latest incarnation in a clock. */
@@ -80,9 +80,12 @@ export class ClockFormat {
       const kind = own > other ? "ahead" : "behind";
       return element("td", { class: "counter" }, own === other ? `${own}` : element("mark", { class: kind }, `${own}`));
     };
+    const title = (replica) => `Server ${replica.split(".")[0]}`; // the heading may have only the end of the id
     const head = [
       element("td"),
-      columns.map((replica) => element("th", { scope: "col", class: "counter" }, heading(replica))),
+      columns.map((replica) =>
+        element("th", { scope: "col", class: "counter", title: title(replica) }, heading(replica)),
+      ),
       element("th", { scope: "col", class: "remark" }, remarkHeading),
     ];
     const body = rows.map((row) => [

@@ -67,6 +67,9 @@ export function shorten(text, limit = 14) {
   return withoutEnd(text, characters.length);
 }
 
+/** Returns an id, or the end of a long one. */
+export const shortId = (id) => (id.length > 4 ? `…${id.slice(-3)}` : id);
+
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 export const seconds = (milliseconds) => `${(milliseconds / 1000).toFixed(1)} s`;

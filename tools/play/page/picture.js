@@ -9,7 +9,7 @@ import {
   SERVER_RADIUS,
 } from "./cluster-layout.js";
 import { DISK, drawDisk } from "./disk.js";
-import { byId, phone, reducedMotion, svgElement, update } from "./elements.js";
+import { byId, phone, reducedMotion, shortId, svgElement, update } from "./elements.js";
 import { ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
 import { clientLook, linesOfLabel, serverLook } from "./labels.js";
@@ -153,7 +153,7 @@ export class Picture {
       body,
       showsTimers && isRunning && !isClient && svgElement("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1 }),
       hasBadge && drawNodeClock(format, clock, earlier.clock(id), clockOffset({ isClient })),
-      text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
+      text(id.length > 2 ? "id long" : "id", 0, shortId(id)),
       svgElement(
         "g",
         { class: "labels", "text-anchor": ["end", "middle", "start"][1 + (side ?? 0)] },
