@@ -206,3 +206,28 @@ def test_restored_lesson_is_saved_only_if_a_file_has_it(play: PlayProcess) -> No
     assert is_unsaved_after_restore()
     play.post("lesson", name="first-steps")
     assert not is_unsaved_after_restore()
+
+
+@pytest.mark.long
+def test_lesson_that_is_pasted_into_the_editor_starts_at_its_beginning(play: PlayProcess) -> None:
+    for name in ("1-partition", "2-sessions"):
+        lines = catalogue()[name].lines
+        play.post("write", text="\n".join(lines), place=len(play.lines()))
+        assert (len(play.until_done()), play.post("news", seen=0)["outdated"]) == (first_stop(lines), {})
+        play.post("go-on")
+
+
+@pytest.mark.long
+def test_file_of_a_lesson_or_an_exercise_switches_gossip_off(play: PlayProcess) -> None:
+    for lines, is_on in (
+        (["joinServer 0"], True),
+        (catalogue()["9-outcomes"].lines, True),
+        (catalogue()["first-steps"].lines, False),
+        (["joinServer 0", "# Answer: no."], False),
+        ([*catalogue()["4-revival"].exercises[0].solution(), "# Answer: it is on the disk."], False),
+    ):
+        play.post("gossip", on=True)
+        open_file(play, lines, 0)
+        assert play.post("news", seen=0)["gossip"] == is_on
+    play.until_done()
+    assert play.post("news", seen=0)["exercise"]["missing"] is None

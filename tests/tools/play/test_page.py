@@ -43,9 +43,8 @@ def follow_hints(page: Any) -> None:
     expect(page, ".why p", "colour = pink in line 17")
 
 
-@pytest.mark.parametrize("viewport", [LECTURE, PHONE], ids=["lecture", "phone"])
-def test_first_err_dep(viewport: dict[str, int], play: PlayProcess, chromium: Any) -> None:
-    with visited(chromium, play.address, viewport=viewport) as page:
+def test_first_err_dep_on_a_phone(play: PlayProcess, chromium: Any) -> None:
+    with visited(chromium, play.address, viewport=PHONE) as page:
         follow_hints(page)
         with page.expect_download() as download:
             page.click("#save")

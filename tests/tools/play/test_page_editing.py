@@ -1,13 +1,10 @@
 """Edit keeps the user's place in a lesson, every change returns to the present, and none loses work."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import BRANCH_UNDO, choose_file, edit, enter, expect, open_lesson, press, run_step, shown, texts
+from support.play_page import BRANCH_UNDO, edit, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import PlayProcess
-
-from tools.play.lessons import catalogue
 
 NEW_STEP = "# Anything else?\nget 10 else\n# Answer: no.\n\n"
 
@@ -28,34 +25,6 @@ def test_edit_keeps_the_place(page: Any, play: PlayProcess) -> None:
         press(page, "PageDown", "Run|Next")
 
 
-def test_lesson_that_is_pasted_into_the_editor_starts_at_its_beginning(page: Any, play: PlayProcess) -> None:
-    for name in ("1-partition", "2-sessions"):
-        edit(page, "\n".join(play.lines()), "\n".join(catalogue()[name].lines))
-        expect(page, "#topic", catalogue()[name].title)
-        shown(page, len(play.until_done()))
-        assert page.inner_text("#topic") == catalogue()[name].title
-        run_step(page)
-
-
-def test_files_open_like_lessons_and_exercises(page: Any, play: PlayProcess, tmp_path: Path) -> None:
-    exercise = catalogue()["4-revival"].exercises[0]
-    for lines, gossips in (
-        (["joinServer 0"], True),
-        (catalogue()["9-outcomes"].lines, True),
-        (catalogue()["first-steps"].lines, False),
-        (["joinServer 0", *NEW_STEP.splitlines()], False),
-        ([*exercise.solution(), "# Answer: it is on the disk."], False),
-    ):
-        play.post("gossip", on=True)
-        (tmp_path / "file.txt").write_text("\n".join(lines))
-        page.click("#open")
-        choose_file(page, tmp_path / "file.txt")
-        page.locator("dialog").wait_for(state="hidden")
-        assert play.post("news", seen=0)["gossip"] == gossips
-    expect(page, "#verdict", "✓ Solved")
-
-
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_undo_and_redo(page: Any, play: PlayProcess) -> None:
     def use(control: str, last_line: str) -> None:
         page.click(control)

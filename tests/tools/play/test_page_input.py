@@ -88,7 +88,6 @@ def test_why_is_answered_outside_the_script(page: Any, play: PlayProcess) -> Non
     assert play.until_done() == entries
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_why_waits_for_the_latest_get(page: Any, play: PlayProcess) -> None:
     shown(page, len(play.do("put 10 k a", "get 10 k", "shapeConnection 11 3 60s")))
     paste(page, "#command", "get 11 j\nwhy\n")

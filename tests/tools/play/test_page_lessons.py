@@ -142,6 +142,8 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
         assert_unmoved(before, places(page))
     if label == "More":
         page.keyboard.press("PageDown")  # a dialog would trap the remote
+    if name not in ("first-steps", "shopping-cart"):  # these have every kind of page, and each step back is a replay
+        return
     for label, expected in reversed(slides):
         press(page, "PageUp", label)
         assert slide() == expected

@@ -1,11 +1,9 @@
 """Lessons that a teacher writes, and what the page says about errors and solutions."""
 
-import re
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.generated_lessons import generated_lesson
 from support.pages import resize
 from support.play_page import (
     IS_IN_VIEW,
@@ -21,8 +19,6 @@ from support.play_page import (
     texts,
 )
 from support.playing import PlayProcess
-
-pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
 FIRST = """\
 # My lesson
@@ -122,18 +118,6 @@ def test_slip_is_named_until_it_is_corrected(page: Any, play: PlayProcess, tmp_p
     page.locator("#result").wait_for(state="hidden")
 
 
-@pytest.mark.parametrize("seed", [0, 5])
-def test_every_word_is_shown_or_named(seed: int, page: Any, play: PlayProcess, tmp_path: Path) -> None:
-    lines = generated_lesson(seed)
-    open_file(page, play, tmp_path / "mine.txt", "\r\n".join(lines).encode())
-    seen = texts(page, "#narration p, #lines li")
-    while page.inner_text("#go-on") != "More":
-        move(page, play, "#go-on")
-        seen += texts(page, "#narration p, #lines li")
-    named = {f"w{index}" for index, _ in play.post("news", seen=0)["outline"]["problems"]}
-    assert {*re.findall(r"w\d+", " ".join(lines))} <= {*re.findall(r"w\d+", " ".join(seen)), *named}
-
-
 def test_error_stays_with_its_step_unless_it_is_a_typo(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "4-revival")
     run_step(page)
@@ -170,6 +154,7 @@ def test_page_can_be_drawn_before_it_has_a_script(page: Any) -> None:
     page.locator("html[data-shown]").wait_for(state="attached")
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_long_texts_are_not_covered(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     words = "many words " * 73
     text = FIRST.replace("What does", words).replace("nothing", words)

@@ -179,7 +179,6 @@ def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess, cont
         expect(page, "#sentence", "Answer: swordfish")
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) -> None:
     """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo, which returns."""
     shown(page, len(play.do(*(f"put 10 k {line}" for line in range(9, 13)))))

@@ -7,8 +7,6 @@ import pytest
 from support.play_page import centre, choose_file, enter, expect, open_lesson, press, shown
 from support.playing import PlayProcess
 
-pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
-
 SCREEN = """() => [
     document.body.innerText.replace(announcement.innerText, ""),
     [...document.querySelectorAll("input, select")].filter((node) => node.offsetWidth).map(({value}) => value),
@@ -35,6 +33,7 @@ def test_every_screen_of_a_lesson(page: Any, play: PlayProcess) -> None:
         press(page, "PageDown", "Next" if label == "Run" else "Next|Run")
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_choices_and_typed_text(page: Any, play: PlayProcess) -> None:
     shown(page, len(play.do("put 10 k one", "put 10 j two", "get 10 k", "put 10 j three", "put 10 j four")))
     enter(page, "why")
@@ -65,6 +64,7 @@ def test_opened_script_keeps_playing(page: Any, play: PlayProcess, tmp_path: Pat
         shown(page, len(lines))
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_view_is_saved_when_the_tab_is_hidden(page: Any) -> None:
     """A browser may then discard the tab without `pagehide`."""
     page.fill("#command", "my draft")

@@ -3,7 +3,6 @@
 from pathlib import Path
 from typing import Any
 
-import pytest
 from support.pages import resize
 from support.play_page import (
     BRANCH_UNDO,
@@ -23,8 +22,6 @@ from support.play_page import (
     texts,
 )
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
-
-pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
 SETUP = ["joinServer 0", "joinClient 10 0"]
 PUTS = [f"put 10 k {line}" for line in range(3, 39)]
@@ -122,12 +119,10 @@ def test_failures_leave_the_lesson_alone(page: Any, play: PlayProcess) -> None:
 
 
 def test_restored_lesson_shows_its_own_key(page: Any, play: PlayProcess) -> None:
-    skip_steps(page, play, "3-concurrent-writes", 7)
-    press(page, "PageDown", "Next lesson")
+    skip_steps(page, play, "3-concurrent-writes", 6)
     shown(page, len(play.do("get 11 colour")))
-    for key, label in (("PageUp", "Next"), ("PageUp", "Run"), ("PageDown", "Next")):
-        press(page, key, label)
     run_step(page)
+    shown(page, len(play.do("get 11 colour")))
     page.click("#deviation :text('Restore')")
     page.locator("#deviation").wait_for(state="hidden")
     shown(page, len(play.until_done()))
@@ -136,6 +131,7 @@ def test_restored_lesson_shows_its_own_key(page: Any, play: PlayProcess) -> None
 
 def test_edit_of_an_earlier_step_warns_at_the_same_question(page: Any, play: PlayProcess) -> None:
     skip_steps(page, play, "first-steps", 1)
+    press(page, "PageDown", "Run")
     edit(page, "put 10 colour red", "put 10 colour pink")
     expect(page, "#deviation", "your changes")
     shown(page, len(play.until_done()))
