@@ -368,7 +368,9 @@ class PlayWalk:
         self.use("#open")
         choose_file(self.page, self.folder / "saved.txt")
         self.page.locator("dialog").wait_for(state="hidden")
-        self.change(self.script)
+        done, waiting = self.script
+        needs_header = done[0] != HEADER and any(line.startswith("shapeConnection") for line in done + waiting)
+        self.change(Script([HEADER, *done] if needs_header else done, waiting))
         if self.is_lesson:
             self.follow_lesson()
             assert not self.page.is_checked("#gossip"), "a lesson switches gossip off"
