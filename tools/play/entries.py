@@ -5,9 +5,10 @@ Timestamps and incarnation numbers differ from run to run, so the page gets name
 "SERVER.RESTARTS", such as "1.0" for the first incarnation of server 1. Times are in milliseconds.
 """
 
-from typing import Literal, NotRequired, TypedDict
+from typing import Literal, TypedDict
 
 from base.formats.commands import CommandName
+from tools.play.gossip_mode import GossipMode
 from tools.play.outline import Outline
 
 WAITING, QUEUED, RUNNING, DONE = range(4)
@@ -16,8 +17,8 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 Clock = dict[str, int]
 """A counter for each replica."""
 
-DeviationCause = Literal["commands", "gossip", "failure", "disk"]
-"""Why a run differs from that of its lesson."""
+DeviationCause = Literal["gossip", "failure", "disk"]
+"""Why a run differs from that of its lesson, apart from its commands."""
 
 Ends = TypedDict("Ends", {"from": int, "to": int})
 """The sender and the receiver."""
@@ -112,9 +113,9 @@ class LineMemory(TypedDict, total=False):
     """What a line keeps when the script is replayed in a new cluster."""
 
     pulls: list[tuple[int, int]]
-    """If a command ran with gossip on, the source and the target of each background pull before the next command."""
-    had_gossip: bool
-    """Whether gossip was on when the line first ran."""
+    """The source and the target of each background pull before the next command."""
+    gossip: GossipMode
+    """The mode in which the line first ran."""
     output: LineResult
     """The answer, store or error of its latest run."""
     earlier: LineResult
@@ -128,18 +129,23 @@ class Entry(LineResult):
     """The line as it was written."""
     plain: str
     """Its usual spelling, by which the page recognizes it."""
-    origin: int | None
-    """Its index in the lesson, or None if it is not one of a lesson's own lines (see original_lesson.py)."""
-    is_typed: bool
-    """Whether the user added it as a command or a note, and not with Edit or Open (see typed_lines.py)."""
+    in_lesson: bool
+    """Whether it came with a lesson or its editor. The page steps through those lines; no warning depends on this."""
     state: int
     changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
     memory: LineMemory
     revision: int
     """The revision in which the entry last changed."""
-    by_gossip: NotRequired[bool]
-    """Present on a lesson's `stabilize` that leaves its work to gossip."""
+    gossip: GossipMode
+    """The mode in which the line runs."""
+
+
+class OutdatedAnswer(TypedDict):
+    """An answer that was written for other commands than those before it (see answers.py)."""
+
+    line: int
+    can_restore: bool
 
 
 class ScriptUpdate(TypedDict):
@@ -168,11 +174,15 @@ class ScriptUpdate(TypedDict):
     """If that command has removed the later lines, how many lines it has kept."""
     deviations: dict[DeviationCause, int]
     """Why the run differs from its lesson's, with the index of the first line that each cause affects."""
+    outdated: dict[int, OutdatedAnswer]
+    """By the index of each step that needs a warning for it."""
     outline: Outline
     gossip: bool
     interval: float
     header: str
-    """The comment that says how to run a saved script."""
+    """The comment that Save must add to say how to run the file; empty if none is needed."""
+    lesson_file: str | None
+    """A lesson's file with its notes, unchecked, for a Save that can't reach the server."""
     count: int
     """The number of entries."""
     entries: dict[int, Entry]

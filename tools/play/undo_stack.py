@@ -4,18 +4,20 @@ from collections import deque
 from collections.abc import MutableSequence
 from typing import NamedTuple
 
+from tools.play.answers import LessonVersion
+from tools.play.gossip_mode import GossipMode
 from tools.play.line_queue import ScriptLine
-from tools.play.original_lesson import OriginalLesson
 
 MAX_UNDO = 200
 
 
 class ScriptSource(NamedTuple):
-    """Where a script came from. Its versions share this until another script is opened."""
+    """Where a script came from."""
 
     token: str
     file_name: str
-    lesson: OriginalLesson
+    stored: LessonVersion | None = None
+    """The lesson as it was last opened from a file or saved."""
 
 
 class ScriptVersion(NamedTuple):
@@ -23,12 +25,13 @@ class ScriptVersion(NamedTuple):
 
     edition: int
     source: ScriptSource
+    lesson: LessonVersion
     lines: list[ScriptLine]
     released: int
     """How many of the lines run. The others wait."""
     is_unsaved: bool
-    gossips: bool | None = None
-    """Whether gossip was on, if the change that replaced this version has also switched it. Otherwise None."""
+    gossip: GossipMode | None = None
+    """ON or OFF, if returning to this version also switches gossip."""
 
 
 class UndoStack:
@@ -66,5 +69,6 @@ def _exchange(
     current: ScriptVersion, source: MutableSequence[ScriptVersion], target: MutableSequence[ScriptVersion]
 ) -> ScriptVersion:
     restored = source.pop()
-    target.append(current._replace(gossips=None if restored.gossips is None else not restored.gossips))
+    opposite = GossipMode.OFF if restored.gossip is GossipMode.ON else GossipMode.ON
+    target.append(current._replace(gossip=restored.gossip and opposite))
     return restored

@@ -59,7 +59,7 @@ def test_replay_forgets_external_kill(play: PlayProcess) -> None:
 @pytest.mark.long
 def test_undo_and_redo_reach_every_change(play: PlayProcess) -> None:
     def version() -> tuple[object, ...]:
-        done = [(entry["text"], entry["origin"], entry.get("answer")) for entry in play.until_done()]
+        done = [(entry["text"], entry["in_lesson"], entry.get("answer")) for entry in play.until_done()]
         update = play.post("news", seen=0)
         return done, play.lines(), update["title"], update["unsaved"]
 
@@ -118,3 +118,9 @@ def test_json_commands_are_not_script_commands(play: PlayProcess) -> None:
     entries = play.until_done()
     assert [entry["type"] for entry in entries] == ["ok", "error", "error", "ok", "ok"]
     assert entries[-1]["version"] == 5
+
+
+@pytest.mark.long
+def test_commands_of_the_terminal_name_the_pages_own_controls(play: PlayProcess) -> None:
+    for line, hint in (("report x.html", "press Report"), ("RESET", "New script"), ("quit", "only in the terminal")):
+        assert hint in play.post("do", lines=[line])["refused"]

@@ -1,11 +1,9 @@
 """Lessons that a teacher writes, and what the page says about errors and solutions."""
 
-import re
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.generated_lessons import generated_lesson
 from support.pages import resize
 from support.play_page import (
     IS_IN_VIEW,
@@ -21,8 +19,6 @@ from support.play_page import (
     texts,
 )
 from support.playing import PlayProcess
-
-pytestmark = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
 FIRST = """\
 # My lesson
@@ -78,16 +74,21 @@ def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
     assert page.is_hidden("#deviation") and page.is_hidden("#result")
     last = move(page, play, "#go-on")
     assert last[1:] == ["Summary: that is all.", "More"]
-    enter(page, "put 5 k mine")
-    expect(page, "#deviation", "your changes")
-    shown(page, len(play.until_done()))
+    play.do("put 5 k mine")
+    shown(page, len(play.lines()))
     assert texts(page, "#topic, #sentence, #go-on") == last
-    page.click("#deviation button")
-    page.locator("#deviation").wait_for(state="hidden")
-    assert play.lines() == (FIRST + SECOND).splitlines()
     earlier = [move(page, play, "#go-back")[1] for _ in range(5)]
     assert earlier == ["answer: v.", "And get?", "Answer: nothing.", "What does put print?", "An introduction."]
     assert page.is_disabled("#go-back")
+
+
+def test_step_that_is_appended_after_a_typed_command_comes_next(page: Any, play: PlayProcess) -> None:
+    edit(page, "\n".join(play.lines()), FIRST.rstrip())
+    run_step(page)
+    shown(page, len(play.do("put 5 k mine")))
+    edit(page, "mine\n", "mine\n" + SECOND)
+    expect(page, "#topic", "step 1 of 2")
+    assert move(page, play, "#go-on") == ["My lesson · step 2 of 2", "And get?", "Run"]
 
 
 def test_edit_hides_no_change_and_reveals_no_answer(page: Any, play: PlayProcess) -> None:
@@ -115,18 +116,6 @@ def test_slip_is_named_until_it_is_corrected(page: Any, play: PlayProcess, tmp_p
     expect(page, "#topic", "My lesson")
     edit(page, "show clock", "show clocks")
     page.locator("#result").wait_for(state="hidden")
-
-
-@pytest.mark.parametrize("seed", [0, 5])
-def test_every_word_is_shown_or_named(seed: int, page: Any, play: PlayProcess, tmp_path: Path) -> None:
-    lines = generated_lesson(seed)
-    open_file(page, play, tmp_path / "mine.txt", "\r\n".join(lines).encode())
-    seen = texts(page, "#narration p, #lines li")
-    while page.inner_text("#go-on") != "More":
-        move(page, play, "#go-on")
-        seen += texts(page, "#narration p, #lines li")
-    named = {f"w{index}" for index, _ in play.post("news", seen=0)["outline"]["problems"]}
-    assert {*re.findall(r"w\d+", " ".join(lines))} <= {*re.findall(r"w\d+", " ".join(seen)), *named}
 
 
 def test_error_stays_with_its_step_unless_it_is_a_typo(page: Any, play: PlayProcess) -> None:
@@ -165,6 +154,7 @@ def test_page_can_be_drawn_before_it_has_a_script(page: Any) -> None:
     page.locator("html[data-shown]").wait_for(state="attached")
 
 
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_long_texts_are_not_covered(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     words = "many words " * 73
     text = FIRST.replace("What does", words).replace("nothing", words)

@@ -21,7 +21,7 @@ export class Saver {
     Object.assign(this, { timeline, sender, page });
   }
 
-  /** Downloads the script, and returns whether it has. Other requests don't wait for this. */
+  /** Downloads the script, and returns {warning} if it has, or else false. Other requests don't wait for this. */
   async save() {
     await this.sender.settled();
     const { token, edition } = this.page.status();
@@ -38,11 +38,13 @@ export class Saver {
     }
   }
 
-  /** Returns the notice about Save, or null. A warning outlasts the script, until it is dismissed or a Save replaces it. */
+  /** Returns the notice about Save, or null. A warning compares the file with the cluster on the page, so it goes with
+   *  that cluster, unless it is dismissed or a Save replaces it first. */
   notice() {
     if (this.#isSlow) return { text: "Saving: the script is being checked…" };
-    if (!viewState.saveWarning) return null;
-    return { text: viewState.saveWarning, label: "OK", action: () => this.#warn(null) };
+    const { text, generation } = viewState.saveWarning ?? {};
+    if (!text || generation !== this.page.status().generation) return null;
+    return { text, label: "OK", action: () => this.#warn(null) };
   }
 
   async #download(token) {
@@ -59,21 +61,22 @@ export class Saver {
     this.#warn(warning);
     this.page.showFlash(warning ? null : { text: `${SAVED}.` });
     if (saved.edition) await this.sender.replace("saved", { edition: saved.edition }).catch(() => {}); // it has the file
-    return true;
+    return { warning };
   }
 
   /** Returns the file as far as the page knows it, so that no work is lost with the server. */
   #uncheckedText() {
-    const { header } = this.page.status();
+    const { header, lesson_file } = this.page.status();
+    if (lesson_file) return lesson_file;
     const entries = this.timeline.entries.filter(({ plain }) => !plain.startsWith(SAVE_NOTE));
     const pullsOf = ({ memory: { pulls = [] } }) => pulls.map((ends) => `gossip ${ends.join(" ")}`);
     const lines = entries.flatMap((entry) => [entry.text, ...pullsOf(entry)]);
-    if (lines[0] !== header && entries.some(({ memory }) => memory.pulls)) lines.unshift(header);
+    if (header) lines.unshift(header);
     return `${lines.join("\n")}\n`;
   }
 
   #warn(text) {
-    viewState.saveWarning = text;
+    viewState.saveWarning = { text, generation: this.page.status().generation };
     this.page.redraw();
   }
 

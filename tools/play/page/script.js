@@ -3,7 +3,7 @@
 import { moveFocus } from "../../report/page/focus.js";
 import { abridged, moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
-import { QUEUED } from "./timeline.js";
+import { GOSSIP_STEP, QUEUED } from "./timeline.js";
 import { viewState } from "./view-state.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
@@ -18,7 +18,7 @@ export const isNote = (plain) => /^#>( |$)/.test(plain); // see ../lessons.py
 export const commentText = (plain) => plain.replace(isNote(plain) ? /^#> ?/ : /^#\s?/, "");
 
 /** Returns the name of a line on the page. */
-export const labelOf = (entry) => (entry.by_gossip ? "wait for gossip" : entry.text);
+export const labelOf = (entry) => (entry.gossip === GOSSIP_STEP ? "wait for gossip" : entry.text);
 
 /** Says which keys a `gossip` has moved. */
 function describeGossip({ ids, changes: [{ messages = [] }] }) {
@@ -111,7 +111,7 @@ export class ScriptList {
     }
     for (const { node } of this.rows.splice(ranges.length)) node.remove();
     if (focused) moveFocus(this.list.querySelector(`[data-index="${focused}"]`), { preventScroll: true });
-    const isHeldUp = ({ state, origin }) => view.isStalled && state === QUEUED && origin === null;
+    const isHeldUp = ({ state, in_lesson }) => view.isStalled && state === QUEUED && !in_lesson;
     const heldUp = ranges.findLastIndex(({ last }) => isHeldUp(timeline.entries[last]));
     const progress = `${finished} ${command} ${lastLine} ${heldUp}`;
     if (progress !== this.progress && playback.rewound === null) this.scrollDown(this.rows[heldUp]?.node);
