@@ -102,6 +102,7 @@ def socket_folder() -> Iterator[Path]:
 
 LONGEST = (
     "tests/install/test_minimal.py::test_quick_suite",
+    "tests/tools/grading/running/test_ports.py::test_unknown_port_is_waited_for",
     "tests/install/test_packaging.py",
     "tests/promises/test_programs.py",
 )
