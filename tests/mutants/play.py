@@ -1,4 +1,4 @@
-"""Mutants of the order in which `play` remembers background gossip."""
+"""Mutants of the order in which `play` remembers background gossip, and of Save's check."""
 
 from mutants.mutant import Mutant, fails
 
@@ -33,5 +33,12 @@ MUTANTS = [
         "previous.since.just_after(), ",
         "",
         fails(f"{TESTS}::test_early_pull_takes_no_other_before_its_writes", "assert session.script() =="),
+    ),
+    Mutant(
+        "Save takes a death during its check for a difference",
+        "tools/play/scratch_clusters.py",
+        "if deaths:",
+        "if False:",
+        fails("tools/play/test_saved_script.py::test_death_during_the_check_fails_it", "DID NOT RAISE"),
     ),
 ]

@@ -36,7 +36,7 @@ from scripts.dev.driver import ROOT
 from tools.grading.running.folders import visible_entries
 
 SCHEDULES = ROOT / "tests" / "schedules"
-PARTS = ("*.py", "__pycache__", *FOLDERS, "tests", "pyproject.toml")
+PARTS = ("*.py", "__pycache__", *FOLDERS, "examples", "tests", "pyproject.toml")
 
 
 MUTANTS = [

@@ -14,7 +14,9 @@ from support.errors import not_running
 from support.generated_lessons import generated_lesson
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess, played
 
-from scripts.dev.driver import processes, run, wait_until
+from base.system.process_table import children
+from daadkvs import DaadkvsError
+from scripts.dev.driver import processes, run, run_directory, wait_until
 from tools.play.answers import LessonVersion
 from tools.play.entries import DONE, WAITING
 from tools.play.lessons import HEADER, SAVE_NOTE, catalogue, is_command
@@ -116,27 +118,20 @@ def test_file_with_a_shaped_link_says_to_run_without_gossip(play: PlayProcess) -
         assert play.post("news", seen=0)["header"] == "".join(header)  # for a Save that can't reach the server
 
 
-def test_death_during_the_check_is_no_difference(play: PlayProcess) -> None:
-    live = play.cluster()
+def test_death_during_the_check_fails_it() -> None:
+    """A process that dies while it starts is started again, so the kill waits for a client that joins later."""
+    lines = ["joinServer 0", "joinServer 4", "stabilize", "joinClient 10 0", *["gossip 4 0"] * 3000]
 
-    def kill_in_scratch_cluster() -> bool:
-        for found in (processes(folder) for folder in play.masters().values() if folder != live):
-            if {"server 4", "client 10"} <= found.keys():  # the client joins after the server is up
-                with suppress(ProcessLookupError):
-                    os.kill(found["server 4"], signal.SIGKILL)
-                return True
-        return saving.done()
+    def running() -> dict[str, int]:
+        folders = filter(None, map(run_directory, children(os.getpid())))
+        return {name: pid for folder in folders for name, pid in processes(folder).items()}
 
-    for restarts in (15, 45, 135):  # a busy machine may miss the moment
-        play.do(*["killServer 0", "joinServer 0"] * restarts, "stabilize", "printStore 4")
-        with ThreadPoolExecutor() as pool:
-            saving = pool.submit(play.save)
-            wait_until(kill_in_scratch_cluster, "the check")
-        saved = saving.result()
-        assert saved["differences"] == []
-        if saved["failure"]:
-            break
-    assert "server 4" in saved["failure"]
+    with ThreadPoolExecutor() as pool, closing(ScratchClusters()) as clusters:
+        check = pool.submit(clusters.execute, lines)
+        wait_until(lambda: "client 10" in running(), "the client")
+        os.kill(running()["server 4"], signal.SIGKILL)
+        with pytest.raises(DaadkvsError, match="server 4"):
+            check.result()
 
 
 def test_save_waits_for_a_replay_and_keeps_the_cluster(tmp_path: Path) -> None:
