@@ -38,6 +38,15 @@ def describe_noise(case: Case, output: ParsedOutput, noise: Sequence[bytes]) -> 
     return fault
 
 
+def describe_binary_data(stdout: bytes) -> list[str]:
+    """Return a note if an output is not text."""
+    try:
+        is_text = "\0" not in stdout.decode()
+    except UnicodeDecodeError:
+        is_text = False
+    return [] if is_text else ["It printed binary data."]
+
+
 def describe_unknown_value(case: Case, output: ParsedOutput, pairs: Sequence[Line]) -> RunViolation | None:
     """Describe the first answer whose value is not in the script. *pairs* has the key and the value of each."""
     for index, (_, value) in zip(output.positions, pairs, strict=True):

@@ -20,6 +20,7 @@ from tools.grading.judging.crashes import (
 from tools.grading.judging.diagnosis import Diagnosis, describe_extra_lines, describe_invisible_difference
 from tools.grading.judging.divisions import Divisions
 from tools.grading.judging.excerpts import MAX_SHORT_SCRIPT, about_answer, is_long, relevant_lines
+from tools.grading.judging.format_faults import describe_binary_data
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.matching import (
     Matched,
@@ -263,9 +264,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
     alignment = _alignment(output, matched, divisions)
     diagnosis = Diagnosis(case)
     differences = tuple(_differences(case, output, scored, diagnosis, interrupted, explain))
-    notes = describe_ending(run, answers_missing=ends_early)
-    if not _is_text(run.stdout):
-        notes.append("It printed binary data.")
+    notes = [*describe_ending(run, answers_missing=ends_early), *describe_binary_data(run.stdout)]
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
     answers = dict(zip((question.line for question in case.questions), matched.answers, strict=True))
@@ -526,11 +525,3 @@ def _format_answer(answer: Sequence[bytes] | None) -> str:
 def _first_answers(answers: Iterable[tuple[int, Sequence[bytes] | None]]) -> _Answers:
     first = islice(answers, MAX_KEPT_ANSWERS)
     return tuple((line, _format_answer(answer)[:_MAX_KEPT_LENGTH]) for line, answer in first if answer is not None)
-
-
-def _is_text(data: bytes) -> bool:
-    try:
-        data.decode()
-    except UnicodeDecodeError:
-        return False
-    return b"\0" not in data

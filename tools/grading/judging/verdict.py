@@ -6,7 +6,7 @@ from base.system.display import printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer
 from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
-from tools.grading.judging.format_faults import describe_noise, name_line
+from tools.grading.judging.format_faults import describe_binary_data, describe_noise, name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.output_faults import OutputVerdict, check_output
@@ -49,7 +49,8 @@ def describe_symptoms(case: Case, run: RunResult) -> list[str]:
     """Describe a run that answered no get, for a reader who has no script: its end, its output and its stderr."""
     output = ParsedOutput(case, run.stdout, cut_off=run.cut_off)
     noise = [describe_noise(case, output, output.noise).message] if output.noise else []
-    return [*describe_ending(run, answers_missing=True), *noise, *_stderr_notes(case, run._replace(hint=""))]
+    ending = describe_ending(run, answers_missing=True)
+    return [*ending, *describe_binary_data(run.stdout), *noise, *_stderr_notes(case, run._replace(hint=""))]
 
 
 def _report_crash(case: Case, run: RunResult, verdict: OutputVerdict) -> RunVerdict:
