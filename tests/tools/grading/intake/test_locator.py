@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import CORRECT, SCRIPT, SHELL, Files, grade, hand_in, marks, scores, tarred, zipped
+from support.record_runs import by_title
 
 from tools.grading.intake.locator import Locator
 from tools.grading.judging.settings import SubmissionSettings
@@ -104,6 +105,7 @@ def test_linked_folder(tests: Path, tmp_path: Path) -> None:
     assert os.listdir(tmp_path / "elsewhere") == ["kvs.zip"]
 
 
+@pytest.mark.long
 def test_hint_for_folder_of_submissions(tests: Path, tmp_path: Path) -> None:
     folder = hand_in(tmp_path / "in", {"ann/master.py": CORRECT, "bob/master.py": CORRECT})
     assert grade(tests, "--submissions", folder).stderr.endswith(f"a folder of submissions, give {folder}/*\n")
@@ -124,6 +126,7 @@ def test_build_unpacks_the_archive(tests: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_only_a_failed_guess_has_no_mark(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"tests.toml": "[defaults]\nvisibility = 'hidden'\n"})  # so that there are no reruns
     wrong = "print('a:c')"
     submissions = {
         "other program": ({"setup.py": "pass", "src/kvs.py": CORRECT}, None),
@@ -139,7 +142,6 @@ def test_only_a_failed_guess_has_no_mark(tests: Path, tmp_path: Path) -> None:
     done = grade(tests, "--submissions", *folders, "--json", "-")
     expected = {name: score for name, (_, score) in submissions.items()}
     assert {one["name"]: one["score"] for one in json.loads(done.stdout)["submissions"]} == expected
-    listed = [
-        line.partition(":")[0].strip() for line in done.stderr.partition("Needs your attention:\n")[2].splitlines()
-    ]
+    entries = by_title(done.stderr.partition("Needs your attention:\n")[2].splitlines())
+    listed = [name for name, entry in entries.items() if entry != "it failed one while the machine was busy"]
     assert listed == [name for name, score in expected.items() if score is None]

@@ -37,7 +37,7 @@ def test_threshold(submission: SubmissionResult, reached: float, missed: float) 
 def test_combining_runs_loses_no_field() -> None:
     """No field has its default here, so a new one fails this test until it is set, and `combine_runs` keeps it."""
     failed = Mark(False, 0, 1)
-    run = CaseResult(case(), 2, (failed,), 0.5, False, {failed: RunResult(b"", b"", "ended")})
+    run = CaseResult(case(), 2, (failed,), 0.5, False, {failed: RunResult(b"", b"", "ended")}, ("It crashed.",))
     for field in fields(CaseResult):
         default = field.default if field.default_factory is MISSING else field.default_factory()
         assert getattr(run, field.name) != default
