@@ -29,6 +29,8 @@ class Store:
     """What a hint must ask about, so that it leads to this bug."""
     is_ordinary = True
     """Whether the fault shows at once and every time, so that feedback must name its exact line."""
+    forks = False
+    """Whether the store runs in a child process."""
 
     def __init__(self, write, is_repetition=False):
         self.write, self.is_repetition = write, is_repetition
@@ -369,11 +371,14 @@ class RaisesAtExit(Store):
 
 
 class InShell(Store):
+    forks = True
+
     def exit_status(self, status):
         return 128 - status if status < 0 else status
 
 
 class IgnoresChild(Store):
+    forks = True
     is_ordinary = False
 
     def exit_status(self, status):
@@ -433,20 +438,14 @@ def combine(bugs):
     return type(bugs, classes, {"breaks": breaks, "is_ordinary": all(one.is_ordinary for one in classes)})
 
 
-def main(bugs, seen_folder):
-    """Run a store on stdin. Given a folder to write in, it has races only in the first run of each script."""
-    lines, is_repetition = sys.stdin, False
-    if seen_folder:
-        lines = sys.stdin.readlines()
-        path = os.path.join(seen_folder, f"{bugs}-{zlib.crc32(''.join(lines).encode())}")
-        is_repetition = os.path.exists(path)
-        os.close(os.open(path, os.O_CREAT))
-    store = combine(bugs)(lambda text: print(text, flush=True), is_repetition)
+def main(bugs):
+    """Run a store on stdin."""
+    store = combine(bugs)(lambda text: print(text, flush=True))
     print("store: starting", file=sys.stderr, flush=True)
-    if isinstance(store, InShell | IgnoresChild) and os.fork():
+    if store.forks and os.fork():
         sys.exit(store.exit_status(os.waitstatus_to_exitcode(os.wait()[1])))
     try:
-        store.run(lines)
+        store.run(sys.stdin)
     except CrashError as crash:
         if crash.status < 0:
             os.kill(os.getpid(), -crash.status)

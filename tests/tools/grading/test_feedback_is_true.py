@@ -1,7 +1,8 @@
 """Everything that a student is told about a planted bug is true, and ordinary bugs get their exact line.
 
-With --search, `grade` uses all ready-made tests, `test` shrinks its failures, and --seeds random pairs of bugs are
-tried too. A few pairs reach the limits that docs/writing-tests.md states, or leave a control run nothing to show.
+Most programs run in this process, and a few in the sandbox. With --search, all ready-made tests are used, every bug
+runs in the sandbox too, `test` shrinks its failures, and --seeds random pairs of bugs are tried.
+A few pairs reach the limits that docs/writing-tests.md states, or leave a control run nothing to show.
 """
 
 import json
@@ -10,7 +11,8 @@ import re
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice, product
 from pathlib import Path
 from random import Random
@@ -18,11 +20,10 @@ from random import Random
 import pytest
 from submissions import planted
 from support import forking
-from support.faulty_programs import explained
+from support.faulty_programs import TRACEBACK
 from support.feedback_oracle import GUARANTEE, Run, blamed_lines, false_statements
 from support.feedback_readers import (
     Feedback,
-    Statement,
     read_gradescope,
     read_json,
     read_page,
@@ -34,19 +35,27 @@ from support.gradescope import gradescope
 from support.ready_made import named_lines
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.execution.grader import _mark_run
+from tools.grading.execution.reruns import RERUN_SECONDS, Reruns
+from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.random_scripts import random_scripts
 from tools.grading.results import reporters
-from tools.grading.results.scoring import CaseResult, SubmissionResult
-from tools.grading.running.program import RunResult
+from tools.grading.results.explain import explain
+from tools.grading.results.feedback import render_pages
+from tools.grading.results.scoring import SubmissionResult, result_of
+from tools.grading.running.program import Limits, RunResult
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
 
 READY_MADE = ROOT / "tools" / "grading" / "assignment" / "tests"
 SAMPLE = "02", "08", "14", "19", "49"
 CHECKS = "guarantees", "outputs"
+
+type Media = dict[str, dict[str, Feedback]]
+"""The feedback by program and medium."""
 
 IN_BOTH_CHECKS = (
     "StaleReads",
@@ -78,7 +87,7 @@ BUGS = {
         "IgnoresChild+DividesByEmptyStore",
     ),
 }
-"""By check. With --search, each check also gets the other's bugs, and `MORE_BUGS`."""
+"""By check. With --search, each check gets them all, and `MORE_BUGS`."""
 
 MORE_BUGS = "KeepsFirstServer", "CutsValues", "EchoesPuts+SilentErrors", "StaleReads+LogsBreaks", "SometimesSilent"
 
@@ -97,8 +106,8 @@ def write_suite(folder: Path, numbers: Iterable[str], check: str, settings: str 
     return suite
 
 
-def write_program(folder: Path, bugs: str, seen_folder: str = "") -> Path:
-    master = f"import planted\nplanted.main({bugs!r}, {seen_folder!r})\n"
+def write_program(folder: Path, bugs: str) -> Path:
+    master = f"import planted\nplanted.main({bugs!r})\n"
     program = hand_in(folder / "programs" / bugs, {"master.py": master}, executable=False)
     py_compile.compile(planted.__file__, str(program / "planted.pyc"))  # Compiling would take a third of each run.
     return program
@@ -116,43 +125,76 @@ def faults_of(bugs: str, scripts: Path, media: Mapping[str, Feedback]) -> Iterat
             yield from (f"{bugs}, {name}, {medium}: {fault[:300]}" for fault in dict.fromkeys(faults))
 
 
-def graded(suite: Path, programs: list[Path], *options: str) -> dict[str, dict[str, Feedback]]:
-    """Run `grade`, and return the feedback by program and medium."""
+def graded(suite: Path, programs: list[Path]) -> Media:
+    """Run `grade`, and read its outputs."""
     pages, results = suite.parent / "pages", suite.parent / "results.json"
     outputs = "--feedback", pages, "--json", results
-    done = grade(suite, "--submissions", *programs, "--python", sys.executable, *outputs, *options)
+    done = grade(suite, "--submissions", *programs, "--python", sys.executable, *outputs)
     assert done.returncode == 0, done.stderr
-    terminal, media = read_terminal(done.stdout), {}
-    for submission in json.loads(results.read_text("utf-8"))["submissions"]:
-        name = submission["name"]
-        page = read_page((pages / f"{name}.html").read_text("utf-8"))
-        media[name] = {"page": page, "terminal": terminal[name], "JSON": read_json(submission)}
-        assert page.keys() == terminal[name].keys() == media[name]["JSON"].keys()
+    texts = {page.stem: page.read_text("utf-8") for page in pages.glob("*.html")}
+    media = read_media(done.stdout, results.read_text("utf-8"), texts)
     assert len(media) == len(programs)
     return media
 
 
-def check_grade(suite: Path, programs: list[Path], *options: str) -> dict[str, dict[str, Feedback]]:
-    media = graded(suite, programs, *options)
-    assert_none(fault for bugs in media for fault in faults_of(bugs, suite, media[bugs]))
+def read_media(text: str, results: str, pages: Mapping[str, str]) -> Media:
+    terminal, media = read_terminal(text), {}
+    for submission in json.loads(results)["submissions"]:
+        name = submission["name"]
+        page = read_page(pages[name])
+        media[name] = {"page": page, "terminal": terminal[name], "JSON": read_json(submission)}
+        assert page.keys() == terminal[name].keys() == media[name]["JSON"].keys()
     return media
+
+
+def run_in_process(bugs: str, script: Sequence[bytes], is_repetition: bool) -> RunResult:
+    """Return what the sandbox would report of a program with these bugs."""
+    lines: list[str] = []
+    store, status, stderr = planted.combine(bugs)(lines.append, is_repetition), 0, b"store: starting\n"
+    try:
+        store.run([line.decode() for line in script])
+    except planted.CrashError as crash:
+        status = store.exit_status(crash.status)
+        stderr += TRACEBACK % f"planted.CrashError: {crash}".encode() * (crash.status > 0)
+    return RunResult("".join(f"{line}\n" for line in lines).encode(), stderr, "ended", status, forked=store.forks)
+
+
+def result_in_process(bugs: str, cases: Sequence[Case], has_memory: bool = False) -> SubmissionResult:
+    """Run all tests and reruns. A program with a memory has its races only in the first run of each script."""
+    seen: set[tuple[bytes, ...]] = set()
+
+    def program(script: Sequence[bytes]) -> RunResult:
+        is_repetition = has_memory and tuple(script) in seen
+        seen.add(tuple(script))
+        return run_in_process(bugs, script, is_repetition)
+
+    submission = Submission(bugs, command=(bugs,))
+    tests = [replace(_mark_run(submission, case, program(case.script)), number=at) for at, case in enumerate(cases, 1)]
+    reruns, run = Reruns(submission, tests, Limits(), RERUN_SECONDS), None
+    while job := reruns.next_job(run):
+        run = program(job.given.lines)
+    return result_of(submission, reruns.results(), cases)
+
+
+def text_of(results: Iterable[SubmissionResult]) -> str:
+    return "".join(f"{line}\n" for result in results for line in reporters.text(result))
+
+
+def graded_in_process(suite: Path, programs: Sequence[str], has_memory: bool = False) -> Media:
+    """Like `graded`, but the *programs* are given by their bugs, and no process is started."""
+    cases = [*map(explain, read_suite(suite).cases)]
+    results = [result_in_process(bugs, cases, has_memory) for bugs in programs]
+    pages = dict(zip(programs, render_pages(results), strict=True))
+    return read_media(text_of(results), reporters.render("json", "-", results, cases, [], ""), pages)
+
+
+def assert_true(suite: Path, media: Media) -> None:
+    assert_none(fault for bugs in media for fault in faults_of(bugs, suite, media[bugs]))
 
 
 def assert_none(faults: Iterable[str]) -> None:
     if found := [*faults]:
         pytest.fail("\n".join([f"{len(found)} faults:", *found]), pytrace=False)
-
-
-def told(bugs: str, case: Case) -> list[Statement]:
-    """Run a program and its reruns in this process, and read the terminal's text about it."""
-
-    def program(prefix: Case) -> RunResult:
-        lines: list[str] = []
-        planted.combine(bugs)(lines.append).run([line.decode() for line in prefix.script])
-        return RunResult("".join(f"{line}\n" for line in lines).encode(), b"", "ended")
-
-    result = SubmissionResult("ann", (CaseResult(case, 1, (explained(case, program)[0],), 0),))
-    return read_terminal("".join(f"{line}\n" for line in reporters.text(result)))["ann"].get(case.name, [])
 
 
 MOVE = "joinServer 0, joinServer 1, breakConnection 0 1, joinClient 5 0, createConnection 5 1, breakConnection 5 0, "
@@ -179,11 +221,10 @@ def test_one_output_of_two_bugs(tmp_path: Path, one: str, other: str, script: st
     suite = hand_in(
         tmp_path / "suite", {"t.txt": f'#: check = "{check}"\n' + script.replace(", ", "\n") + "\nget 5 end"}
     )
-    (case,) = read_suite(suite).cases
     runs = {bugs: Run(bugs, suite / "t.txt") for bugs in (one, other)}
     assert runs[one].stdout == runs[other].stdout != runs[one].correct.stdout
     for bugs, run in runs.items():
-        statements = told(bugs, case)
+        statements = read_terminal(text_of([result_in_process(bugs, read_suite(suite).cases)]))[bugs]["t"]
         assert_none(false_statements(run, statements))
         assert re.search(rf"{run.store.cause}[^.]*\?", str(statements)), statements
 
@@ -207,7 +248,8 @@ def test_cited_connections_suffice(tmp_path: Path, pytestconfig: pytest.Config, 
 
 
 def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
-    check_grade(write_suite(tmp_path, ["04"], "guarantees"), [write_program(tmp_path, "LosesLastLine")])
+    suite = write_suite(tmp_path, ["04"], "guarantees")
+    assert_true(suite, graded_in_process(suite, ["LosesLastLine"]))
 
 
 @pytest.mark.long
@@ -221,13 +263,16 @@ def test_lost_last_answer_is_no_violation(tmp_path: Path) -> None:
     ],
 )
 def test_misleading_reruns(tmp_path: Path, bugs: str, check: str, numbers: list[str]) -> None:
-    check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs)])
+    suite = write_suite(tmp_path, numbers, check)
+    assert_true(suite, graded_in_process(suite, [bugs]))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
 def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
-    media = check_grade(write_suite(tmp_path, numbers, check), [write_program(tmp_path, bugs) for bugs in BUGS[check]])
+    suite = write_suite(tmp_path, numbers, check)
+    media = graded_in_process(suite, BUGS[check])
+    assert_true(suite, media)
     for bugs in ("StaleReads", "OneHop"):
         for name, statements in media[bugs]["page"].items():
             text = " ".join(map(str, statements))
@@ -235,6 +280,24 @@ def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
                 assert re.search(GUARANTEE, text), f"{bugs} has lost its finding in {name}"
             elif name.startswith(SAMPLE):  # In some dense tests, another division than the true one earns more.
                 assert "closest match" not in text, f"{bugs} has lost its answers in {name}"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("check", "programs"),
+    [
+        ("guarantees", ["StaleReads", "RaisesOnBreak+IgnoresChild"]),
+        ("outputs", ["OneHop+RaisesOnBreak", "SegfaultsOnKill+InShell"]),
+    ],
+    ids=CHECKS,
+)
+def test_sandbox_gives_the_same_feedback(tmp_path: Path, check: str, programs: list[str]) -> None:
+    suite = write_suite(tmp_path, ["14", "19"], check)
+    media = graded(suite, [write_program(tmp_path, bugs) for bugs in programs])
+    assert_true(suite, media)
+    both = media, graded_in_process(suite, programs)
+    in_sandbox, in_process = (re.sub(r'File "[^"]*", line \d+', "", str(one)) for one in both)
+    assert in_sandbox == in_process
 
 
 @pytest.mark.long
@@ -247,7 +310,7 @@ def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -
     singles.remove("ClientsFlushAtExit")  # With a crash, it can swap answers and leave every output well-formed.
     pairs = {"+".join(Random(seed).sample(singles, 2)) for seed in range(pytestconfig.getoption("seeds"))}
     suite = write_suite(tmp_path, [*SAMPLE, "26"], check)
-    media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted((listed | pairs) - {*BUGS[check]})])
+    media = graded(suite, [write_program(tmp_path, bugs) for bugs in sorted(listed | pairs)])
     failing = [bugs for bugs in media if media[bugs]["page"]]  # Some pairs are harmless.
     assert_none(fault for bugs in failing for fault in faults_of(bugs, suite, media[bugs]))
 
@@ -255,21 +318,20 @@ def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -
 @pytest.mark.long
 def test_one_line_at_a_time(tmp_path: Path) -> None:
     suite = write_suite(tmp_path, ["04", "14"], "guarantees", "per_line = 0.001\n")
-    check_grade(suite, [write_program(tmp_path, bugs) for bugs in ("EchoesPuts", "ExitsTooEarly")])
+    assert_true(suite, graded(suite, [write_program(tmp_path, bugs) for bugs in ("EchoesPuts", "ExitsTooEarly")]))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("check", CHECKS)
 def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
-    """Without namespaces, a program can remember the scripts that it has seen.
+    """These programs remember the scripts that they have seen.
 
     A random crash or extra line needs that. If it depended on the script alone, adding a last line would really cause
     it every time.
     """
-    seen = str(hand_in(tmp_path / "seen", {}))
+    suite = write_suite(tmp_path, numbers, check)
     races = "SometimesSilent", "SometimesTwice", "SometimesSegfaults"
-    programs = [write_program(tmp_path, bugs, seen) for bugs in races]
-    check_grade(write_suite(tmp_path, numbers, check), programs, "--no-namespaces")
+    assert_true(suite, graded_in_process(suite, races, has_memory=True))
 
 
 @pytest.mark.long
