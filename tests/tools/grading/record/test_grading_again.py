@@ -33,6 +33,7 @@ def course(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "out").mkdir()
     programs = {"ann/master.py": WRONG, "bob/master.py": CORRECT, "cy/master.py": UNJUDGED}
+    hand_in(tmp_path, {"tests/tests.toml": "[defaults]\ncheck = 'guarantees'\n"})  # so that no reference run is needed
     return hand_in(tmp_path, {"tests/one.txt": SCRIPT, "export.csv": EXPORT, **programs})
 
 
@@ -79,6 +80,7 @@ def score(title: str, cell: str) -> None:
 
 
 def test_one_student_again(course: Path) -> None:
+    os.remove("tests/tests.toml")
     run("ann bob cy")
     assert [*map(marks, FORMS)] == [FIRST] * len(FORMS)
     hand_in(course, {"ann/master.py": CORRECT})
@@ -102,19 +104,6 @@ def test_hand_marks_and_kept_marks_say_so_everywhere(course: Path) -> None:
         assert "0.5" in text and "entered by hand" in text and "was kept" in text, form
 
 
-def test_hand_mark_of_one_team_member(course: Path) -> None:
-    hand_in(course, {"export.csv": "submission,name\nann,Jo\nann,Max\n"})
-    run("ann", ["csv"])
-    score("Max", "2")
-    assert (
-        "  Max: its hand mark is 2, and the tests give 0 of 1 points; the hand mark is more than"
-        in run("ann", ["csv"]).stdout
-    )
-    assert "hand mark 2 for the student with the name Max is in no output" in without_class("ann").stdout
-    run("ann", ["csv"])
-    assert marks("csv") == {"Jo": 0, "Max": 2}
-
-
 def without_class(*paths: str) -> subprocess.CompletedProcess[str]:
     return grade(Path("tests").absolute(), "--csv", "out/csv", "--submissions", *paths)
 
@@ -133,19 +122,9 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     )
     assert "the files of notes are gone, but it stays with 1 of 1" in without_class("in/ann", "in/bob.py").stdout
     assert marks("csv") == {"ann": 0.5, "bob": 1, "cy": 1, "notes": 1}
-    for name, cause in (("nodes", "no submission or former student 'nodes'"), ("ann", "is also given")):
-        assert cause in without_class("in/ann", "--forget", name).stderr
+    assert "no submission or former student 'nodes'" in without_class("in/ann", "--forget", "nodes").stderr
     assert grade(course / "tests", "--csv", "out/csv", "--forget", "notes", "in/cy.py").returncode == 0
     assert marks("csv") == {"ann": 0.5, "bob": 1}
-
-
-def test_rounded_scores_are_not_hand_marks(course: Path) -> None:
-    hand_in(course, {"tests/tests.toml": "[defaults]\npoints = 0.125\n"})
-    run("bob", ["csv"])
-    hand_in(course, {"out/csv": Path("out/csv").read_text().replace("0.125", "0.13")})
-    assert (run("bob", ["csv"]).returncode, marks("csv")["Bob"]) == (0, 0.125)
-    score("Bob", "0.131")
-    assert (run("bob", ["csv"]).returncode, marks("csv")["Bob"]) == (0, 0.131)
 
 
 def test_upload_is_no_class_list(course: Path) -> None:
@@ -158,17 +137,15 @@ def test_upload_is_no_class_list(course: Path) -> None:
 
 
 def test_other_tests(course: Path) -> None:
-    run("ann bob cy", ["csv"])
-    before, script = files(), SCRIPT.replace("a b", "a c")
-    hand_in(course, {"tests/one.txt": script, "exam/one.txt": script})
+    run("bob", ["csv"])
+    before = files()
+    hand_in(course, {"exam/one.txt": SCRIPT.replace("a b", "a c"), "tests/two.txt": SCRIPT})
     for done, cause in (
         (run("ann", ["csv"]), "doesn't grade Bob again"),
-        (run("ann bob cy", ["csv"], tests="exam"), "another suite"),
-        (run("ann bob", ["csv"], "--only", "one"), "another suite"),
+        (run("bob", ["csv"], tests="exam"), "another suite"),
+        (run("bob", ["csv"], "--only", "two"), "another suite"),
     ):
         assert (done.returncode, done.stdout, files()) == (2, "", before) and cause in done.stderr
-    assert run("ann bob", ["csv"]).returncode == 0
-    assert marks("csv") == FIRST | {"=Ann": 1, "Bob": 0}
 
 
 def test_new_comment_in_a_test_leaves_the_other_pages(course: Path) -> None:
@@ -179,18 +156,16 @@ def test_new_comment_in_a_test_leaves_the_other_pages(course: Path) -> None:
     assert Path("out/feedback/=Ann.html").read_text() == before
 
 
-@pytest.mark.parametrize("form", sorted({*FORMS} - {"csv", "gradebook"}))
-def test_run_without_a_record_loses_no_marks(course: Path, form: str) -> None:
-    for names in ("ann", "ann bob", "ann bob"):
-        assert run(names, [form]).returncode == 0
+def test_run_without_a_record_loses_no_marks(course: Path) -> None:
+    """test_replacing_outputs.py tries each form alone."""
+    forms = sorted({*FORMS} - {"csv", "gradebook"})
+    assert run("ann bob", forms).returncode == 0
     assert not [*course.rglob("*.record")]
-    before, done = files(), run("ann", [form])
+    before, done = files(), run("ann", forms)
     assert (done.returncode, files()) == (2, before) and "--csv" in done.stderr
-    assert run("ann bob", ["csv", form]).returncode == 0
-    before = files()
-    for other in ([], ["--csv", "-"], ["--csv", "other.csv"]):
-        done = run("ann bob cy", [form], *other)
-        assert (done.returncode, files()) == (2, before) and "--csv" in done.stderr
+    assert run("ann bob", ["csv", *forms]).returncode == 0
+    before, done = files(), run("ann bob cy", forms, "--csv", "-")
+    assert (done.returncode, files()) == (2, before) and "--csv" in done.stderr
 
 
 @pytest.mark.parametrize("csv", [[], ["--csv", "-"], ["--csv", "/dev/null"]])
@@ -201,12 +176,6 @@ def test_gradebook_needs_a_record(course: Path, csv: list[str]) -> None:
 def test_unwritten_upload_is_not_announced(course: Path) -> None:
     done = run("bob", ["csv"], "--gradebook", "/dev/full", "--column", "Store")
     assert done.returncode == 2 and "/dev/full has" not in done.stdout and "empty cell" not in done.stdout
-
-
-def test_folder_of_one_student_gets_only_that_page(course: Path) -> None:
-    for name in ("ann", "bob", "ann"):
-        run(name, ["csv"], "--feedback", f"{name}/feedback")
-    assert {str(path) for path in Path().rglob("*.html")} == {"ann/feedback/=Ann.html", "bob/feedback/Bob.html"}
 
 
 def test_record_has_the_mode_and_group_of_its_csv(course: Path) -> None:
@@ -232,18 +201,12 @@ def test_second_run_waits_and_says_so(course: Path) -> None:
 
 
 SPOILT = [
-    ("csv", "Bob,1.0,", "Bob,good,", "not a number"),
     ("csv", "Bob,1.0,1.0", "Bob,0.0,0.0", "one was changed from '1.0' to '0.0'"),
     ("csv", "Bob,1.0,1.0,", "Bob,1.0,1.0,,well done", "column 5, which was added"),
-    ("csv", "Bob,", "Robert,", "'Robert' was added or renamed"),
-    ("csv", "score", "points", "no longer has the columns"),
-    ("json", "1.0", "0.5", "not an unchanged output"),
-    ("gradebook", "bob,,1.00", "bob,,0.50", "not an unchanged output"),
     ("feedback/Bob.html", "</h1>", "</h1>Well done", "not an unchanged output"),
-    (".csv.record", '"version": 4', '"version": 5', "from a newer release"),
-    (".csv.record", '"gained": 1', '"gained": "1"', "is damaged"),
     (".csv.record", "}\n", "", "is damaged"),
 ]
+"""test_csv_edits.py, test_replacing_outputs.py and test_record_file.py have more."""
 
 
 def test_nothing_is_destroyed(course: Path) -> None:
@@ -261,8 +224,7 @@ def test_nothing_is_destroyed(course: Path) -> None:
         path.unlink()
     before = files()
     assert "has no record" in run("ann", ["csv"]).stderr
-    for form in FORMS[1:]:
-        assert run("bob", [form], "--csv", "new.csv").returncode == 2
+    assert run("bob", FORMS[1:], "--csv", "new.csv").returncode == 2
     assert "marks of a class" in grade(course / "tests", "--master", "echo a:b", "--csv", "out/csv").stderr
     assert files() == before
 

@@ -9,6 +9,7 @@ from support.cases import case
 from support.course import (
     class_list,
     course,  # noqa: F401 (a fixture)
+    edit,
     grade,
     hand_marked,
     marks,
@@ -83,6 +84,27 @@ def test_hand_marks_wait_for_the_class_list_to_return() -> None:
     class_list("cy,Ann;ann,Max")
     grade()
     assert hand_marked() == ["Ann", "bob"]
+
+
+def test_hand_mark_of_one_team_member() -> None:
+    class_list("ann,Jo;ann,Max")
+    grade("in/ann")
+    score("Max", 2)
+    assert grade("in/ann").attention[0].startswith("Max: its hand mark is 2, and the tests give 1 of 1 points; ")
+    os.remove("class.csv")
+    assert "hand mark 2 for the student with the name Max is in no output" in " ".join(grade("in/ann").attention)
+    class_list("ann,Jo;ann,Max")
+    grade("in/ann")
+    assert marks() == {"Jo": 1, "Max": 2}
+
+
+def test_rounded_scores_are_not_hand_marks() -> None:
+    test = case(SCRIPT, points=0.125)
+    grade("in/ann", test=test)
+    edit(r"0\.125", "0.13")
+    assert (grade("in/ann", test=test).errors, marks()) == ([], {"ann": 0.125})
+    score("ann", 0.131)
+    assert (grade("in/ann", test=test).errors, marks()) == ([], {"ann": 0.131})
 
 
 def test_hand_mark_is_neither_kept_nor_zero() -> None:

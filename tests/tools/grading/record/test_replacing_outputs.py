@@ -22,13 +22,18 @@ from support.course import (
 from control.own_outputs import write_own
 
 
-@pytest.mark.parametrize("form", ["json", "tap", "feedback"])
+@pytest.mark.parametrize("form", ["json", "tap", "feedback", "junit"])
 def test_output_without_a_record_is_replaced_only_by_as_much_work(form: str) -> None:
+    if form == "junit":
+        pytest.importorskip("junitparser")
+        form = "junit=marks.xml"
     class_list("ann,Ann;bob,Bob;cy,Cy")
     for given in ("in/ann", "in/ann in/bob", "in/ann in/bob"):
         assert grade(given, form).errors == []
     assert "whose work this run doesn't have" in refusal("in/ann", form)
     assert grade(outputs=f"csv {form}").errors == []
+    for other in ("", "csv=-", "csv=other.csv"):
+        assert "--csv" in refusal(outputs=f"{other} {form}")
 
 
 @pytest.mark.parametrize("name", ["marks.json", "upload.csv", "pages/Ann.html"])
@@ -105,6 +110,21 @@ def test_which_pages_are_written() -> None:
     edit("<h1>", "<h1>Good. ", Path("pages/Bob.html"))
     grade("in/ann", "csv feedback")
     assert pages() == ["Ann", "Bob", "Di", "Robert"] and pages("other") == ["Bob"] and Path("marks.json").exists()
+
+
+def test_folder_of_one_student_gets_only_that_page() -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy")
+    for name in ("ann", "bob", "ann"):
+        grade(f"in/{name}", f"csv feedback=in/{name}/feedback")
+    assert {str(path) for path in Path().rglob("*.html")} == {"in/ann/feedback/Ann.html", "in/bob/feedback/Bob.html"}
+
+
+def test_outputs_of_a_deleted_record_are_not_replaced() -> None:
+    export(ann="")
+    grade("in/ann", "csv json tap feedback gradebook")
+    RECORD.unlink()
+    for form in ("json", "tap", "feedback", "gradebook"):
+        assert "to start afresh" in refusal("in/ann", f"csv=new.csv {form}").lower()
 
 
 def test_page_follows_a_renamed_student_without_work() -> None:
