@@ -1,14 +1,16 @@
 """Run the packed autograder in the folder layout that Gradescope documents."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
 import zipfile
+from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
-from scripts.dev.driver import LIMIT_SECONDS
+from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support.grades import grade, like_docker
 from support.privileges import IS_ROOT
 from tools.grading.intake.interpreters import base_python
@@ -28,6 +30,7 @@ def start(
         assert {"setup.sh", "run_autograder"} <= set(packed.namelist())
         assert {packed.getinfo(name).external_attr >> 16 & 0o777 for name in ("setup.sh", "run_autograder")} == {0o755}
         packed.extractall(root / "source")
+    _add_bytecode(root / "source")
     stubs = tests.parent / "stubs"  # so that setup.sh installs nothing and adds no user
     stubs.mkdir()
     (stubs / "python3").symlink_to(Path(base_python()).resolve())  # its user may be unable to follow pyenv's links
@@ -38,6 +41,17 @@ def start(
     variables = {"PATH": f"{stubs}:/usr/bin:/bin", "AUTOGRADER_ROOT": str(root), "TMPDIR": str(tests.parent)}
     subprocess.run(["sh", root / "source" / "setup.sh"], env=variables, timeout=3 * LIMIT_SECONDS, check=True)
     return subprocess.Popen([*wrapper, "sh", root / "source" / "run_autograder"], env=variables)
+
+
+def _add_bytecode(source: Path) -> None:
+    """Copy the checkout's bytecode of the packed modules. Compiling them would take half of a run."""
+    for module in source.rglob("*.py"):
+        original = ROOT / module.relative_to(source)
+        bytecode, copy = (Path(cache_from_source(path)) for path in (original, module))
+        if bytecode.exists() and original.read_bytes() == module.read_bytes():
+            os.utime(module, ns=(0, original.stat().st_mtime_ns))
+            copy.parent.mkdir(exist_ok=True)
+            shutil.copy(bytecode, copy)
 
 
 def read_results(tests: Path) -> dict[str, Any]:

@@ -85,6 +85,7 @@ def test_hidden_tests(tests: Path, tmp_path: Path) -> None:
     assert "secret" in own["output"] and "secret" not in str(generated)
 
 
+@pytest.mark.long
 def test_results_come_before_the_deadline(tests: Path, tmp_path: Path) -> None:
     """The long timeouts stand for whatever makes a run outlast its share of the time."""
     hand_in(tests, {"secret.txt": f"#: visibility = 'hidden'\n{SCRIPT}"})

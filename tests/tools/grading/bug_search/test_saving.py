@@ -30,6 +30,7 @@ def test_each_script_keeps_its_file(tmp_path: Path) -> None:
     assert [path.read_text()[-2] for path in paths] == ["x", "y", "x"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("suffix", [".txt", ".out", ".html", ".stdout.log", ".stderr.log"])
 def test_edited_file_keeps_its_name_and_its_neighbours(tmp_path: Path, suffix: str) -> None:
     with save_all(finding(b"x"), tmp_path).with_suffix(suffix).open("a") as file:
@@ -39,6 +40,7 @@ def test_edited_file_keeps_its_name_and_its_neighbours(tmp_path: Path, suffix: s
     assert {path: path.read_bytes() for path in tmp_path.glob("availability.*")} == before
 
 
+@pytest.mark.long
 def test_empty_log_is_not_saved(tmp_path: Path) -> None:
     """Nor does the log of an earlier run remain."""
     save_all(finding(b"x", stderr=b"starting\n"), tmp_path)

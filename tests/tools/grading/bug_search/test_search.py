@@ -246,6 +246,7 @@ def test_program_that_refuses_to_start(report: SearchReport, shell: str) -> None
         search.run_trivial_script()
 
 
+@pytest.mark.long
 def test_error_status_after_answers_is_a_format_problem(
     report: SearchReport, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -255,6 +256,7 @@ def test_error_status_after_answers_is_a_format_problem(
     assert next(report.summary(0)) == "Found failures in the trivial script."
 
 
+@pytest.mark.long
 def test_no_pattern_that_leaves_answers_wrong(report: SearchReport, capsys: pytest.CaptureFixture[str]) -> None:
     with searching(report, f"{CORRECT} | sed 's/^/> /; s/v1/v2/'; seq 3 >&2") as search:
         assert not search.run_trivial_script()

@@ -37,6 +37,7 @@ def test_bug_is_found_and_shrunk(bug: type[Plain]) -> None:
     assert len(shrunk(bug)) <= 15
 
 
+@pytest.mark.long
 def test_only_what_matters_stays_unusual() -> None:
     assert b", ".join(command.line for command in shrunk(SmallerIdMustComeFirst)).count(b"createConnection 1 0") == 1
     assert {(command.key, command.value) for command in shrunk(LeakAcrossCut) if command.value} == {(b"x", b"v1")}

@@ -62,6 +62,7 @@ def test_bulk_download(tests: Path, tmp_path: Path, files: dict, names: set[str]
     assert form == "entries" or {result["name"] for result in results} == names
 
 
+@pytest.mark.long
 def test_doubtful_uploads_need_attention(tests: Path, tmp_path: Path) -> None:
     files = {"doejo_104_9004_master.py": "1 / 0", "doejo_104_9005_master-1.py": CORRECT, "leeann_105_link.html": "<a>"}
     done = grade(tests, "--submissions", hand_in(tmp_path / "download", files))

@@ -38,8 +38,7 @@ def suite(folder: Path, build: str) -> Path:
     return hand_in(folder / "tests", {"a.txt": SCRIPT, "tests.toml": "[defaults]\n" + (build and f'build = "{build}"')})
 
 
-@pytest.mark.parametrize("has_modes", [True, False], ids=["755", "644"])
-@pytest.mark.parametrize("program", PROGRAMS)
+@pytest.mark.parametrize(("program", "has_modes"), [*((name, False) for name in PROGRAMS), ("crlf", True)])
 def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path: Path) -> None:
     build, files = PROGRAMS[program]
     tests = suite(tmp_path, build)
@@ -54,6 +53,7 @@ def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path
     finder = folder("finder", metadata="__MACOSX/._")
     routes = [
         folder("folder"),
+        hand_in(tmp_path / "other modes", files, not has_modes),
         archive(folder("zip", "kvs/"), "zip"),
         archive(finder, "zip"),
         archive(folder("tar", metadata="._"), "gztar"),
