@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from tools.play.goals import GOALS, find_missing_part
+from tools.play.gossip_mode import GossipMode
 from tools.play.lessons import Exercise, catalogue, is_command, plain
 from tools.play.live_cluster import LiveCluster, PlayRun
 
@@ -38,7 +39,7 @@ def play(exercise: Exercise, lines: list[str]) -> Iterator[tuple[str, list[str]]
     entries: list[dict[str, Any]] = []
     verdicts: list[str] = []
     with PlayRun(gossip_interval=interval) as run:
-        cluster = LiveCluster(run, interval, is_paused=bool(interval))
+        cluster = LiveCluster(run, GossipMode.STEP if interval else GossipMode.OFF, interval)
         for line in [*filter(is_command, exercise.setup()), *lines]:
             if line.startswith("> "):
                 yield line.removeprefix("> "), verdicts
