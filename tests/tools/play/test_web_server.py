@@ -82,7 +82,7 @@ def test_malformed_request(path: str, body: bytes, play: PlayProcess) -> None:
 
 def test_typos_stay_out_of_the_script(play: PlayProcess) -> None:
     assert play.post("do", lines=["putt 10 k v"]) == {"refused": "unknown command: putt; did you mean put?"}
-    assert play.post("do", lines=["status"])["refused"].startswith("unknown command: status")
+    assert play.post("do", lines=["status"])["refused"].startswith("this page has no command status")
     assert len(play.until_done()) == INITIAL_LINES
 
 
