@@ -61,7 +61,7 @@ def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: st
     *_, marked = re.findall(r"^> +(\d+)  printStore 0", report, re.MULTILINE)
     assert lines[int(marked) - 1] == "printStore 0"
     *_, explanation = re.findall(r", saved as .*\n(.*)\n(?:.+\n)*\n +1  ", report)  # of the last script that is shown
-    assert f"line {marked}" in explanation and explanation in saved.with_suffix(".html").read_text()
+    assert explanation.startswith(f"Line {marked} printed") and explanation in saved.with_suffix(".html").read_text()
     assert failing_run(tmp_path, saved, suite=False).splitlines()[1] == explanation
     if settings:  # They must not override the header.
         assert failing_run(tmp_path, saved).splitlines()[1] == explanation
