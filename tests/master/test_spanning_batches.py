@@ -88,8 +88,14 @@ def random_lines(rng: Random) -> Iterator[str]:
 def comparable(output: bytes) -> list[Any]:
     """Parse JSON lines. Drop what differs between any two runs, and replace timestamps and incarnations by ranks."""
     text = re.sub(r'"(time|took|pid)": \d+', r'"\1": 0', output.decode())
-    ranks = {number: str(rank) for rank, number in enumerate(sorted(set(re.findall(r"\d{16,}", text)), key=int))}
-    return [json.loads(line) for line in re.sub(r"\d{16,}", lambda number: ranks[number[0]], text).splitlines()]
+    text = with_ranks(text, r'(?<="timestamp": )\d{16,}')
+    text = with_ranks(text, r"\d{16,}")  # apart, since a random offset decides their order among the timestamps
+    return [json.loads(line) for line in text.splitlines()]
+
+
+def with_ranks(text: str, pattern: str) -> str:
+    ranks = {number: str(rank) for rank, number in enumerate(sorted(set(re.findall(pattern, text)), key=int))}
+    return re.sub(pattern, lambda number: ranks[number[0]], text)
 
 
 def stored(folder: Path) -> list[tuple[int, str, str, list[tuple[int, int]]]]:
