@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from support import why_oracle
-from support.play_page import enter, expect, texts, visited
+from support.play_page import SKIPPING_SPEED, enter, expect, texts, visited
 from support.playing import played
 from support.terminal import Terminal, sentences
 from support.why_oracle import SPREAD, WIPE, World, check_failed_get, check_get, check_put, gets_of, random_script
@@ -120,7 +120,7 @@ def test_play(browser: str, seed: int, tmp_path_factory: pytest.TempPathFactory,
     (folder / "script").write_text("\n".join(lines))
     with played(tmp_path_factory.mktemp("play"), str(folder / "script")) as play:
         lines = [entry["text"] for entry in play.until_done()]
-        with visited(request.getfixturevalue(browser), play.address, reduced_motion="reduce") as page:
+        with visited(request.getfixturevalue(browser), play.address, SKIPPING_SPEED, reduced_motion="reduce") as page:
             for get in gets_of(lines):
                 enter(page, f"why {get.line}")
                 result = f"returned {get.answer}" if get.answer else "failed"

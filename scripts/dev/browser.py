@@ -17,6 +17,8 @@ EXECUTABLES = {
 FLAGS = (
     "--no-sandbox",  # without this it does not run as root
     "--disable-gpu",
+    "--in-process-gpu",  # this and the next save two processes, and a tenth of the CPU time
+    "--enable-features=NetworkServiceInProcess2",
     "--disable-quic",
     "--no-first-run",
     "--disable-background-networking",

@@ -18,6 +18,10 @@ LAPTOP = {"width": 1366, "height": 768}
 LOW_LAPTOP = {"width": 1366, "height": 650}
 PHONE = {"width": 390, "height": 780}
 
+HIGHEST_SPEED = 4
+SKIPPING_SPEED = 40
+"""Faster than the page offers. Each message is still drawn, but only for a frame, which saves most of the CPU time."""
+
 BRANCH_UNDO = "#notice button:text('Undo')"
 
 IS_IN_VIEW = """node => {
@@ -48,8 +52,8 @@ OVERLAPS = """(allowsLines) => {
 
 
 @contextmanager
-def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
-    """Open the page at its highest speed, and fail on any script error. *options* go to `Browser.new_context`."""
+def visited(browser: Any, address: str, speed: int = HIGHEST_SPEED, **options: Any) -> Iterator[Any]:
+    """Open the page, and fail on any script error. *options* go to `Browser.new_context`."""
     with closing(browser.new_context(**{"viewport": LECTURE, **options})) as context:
         page = context.new_page()
         page.set_default_timeout(LIMIT_SECONDS * 1000)
@@ -59,7 +63,9 @@ def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
         page.add_init_script(WITHOUT_NEWER_FUNCTIONS)
         with closed_on_failure(page):
             page.goto(address)
-            page.select_option("#speed", "4")
+            if speed != HIGHEST_SPEED:
+                page.locator("#speed").evaluate("(menu, speed) => menu.add(new Option(speed, speed))", speed)
+            page.select_option("#speed", str(speed))
             yield page
         assert [text for text in messages if not text.startswith("Failed to load resource")] == []
 

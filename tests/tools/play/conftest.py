@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from support.play_page import shown, visited
+from support.play_page import SKIPPING_SPEED, shown, visited
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 
@@ -17,9 +17,15 @@ def play(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PlayProcess]:
 
 
 @pytest.fixture
-def page(playwright: Any, play: PlayProcess, request: pytest.FixtureRequest) -> Iterator[Any]:
+def speed() -> int:
+    """Return the speed of `page`. A module whose tests act while messages travel overrides this."""
+    return SKIPPING_SPEED
+
+
+@pytest.fixture
+def page(playwright: Any, play: PlayProcess, speed: int, request: pytest.FixtureRequest) -> Iterator[Any]:
     """Open the page with reduced motion, which needs less CPU, in Chromium unless the test names another browser."""
     browser = request.getfixturevalue(getattr(request, "param", "chromium"))
-    with visited(browser, play.address, reduced_motion="reduce") as tab:
+    with visited(browser, play.address, speed, reduced_motion="reduce") as tab:
         shown(tab, INITIAL_LINES)
         yield tab

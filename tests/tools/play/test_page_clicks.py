@@ -4,10 +4,15 @@ from typing import Any
 
 import pytest
 from support.clicks import double_click, time_presses
-from support.play_page import PHONE, centre, drag, expect, middle, open_lesson, shown, texts, visited
+from support.play_page import HIGHEST_SPEED, PHONE, centre, drag, expect, middle, open_lesson, shown, texts, visited
 from support.playing import INITIAL_LINES, PlayProcess
 
 SCROLL_AND_FOCUS = "[scrollY, document.activeElement.outerHTML, `${getSelection()}`]"
+
+
+@pytest.fixture
+def speed() -> int:
+    return HIGHEST_SPEED
 
 
 @pytest.mark.parametrize(("name", "device"), [("chromium", "mouse"), ("chromium", "finger"), ("firefox", "mouse")])

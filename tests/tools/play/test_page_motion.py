@@ -5,11 +5,27 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, enter, expect, middle, pause_at_a_message, run_step, shown, texts, visited
+from support.play_page import (
+    HIGHEST_SPEED,
+    centre,
+    enter,
+    expect,
+    middle,
+    pause_at_a_message,
+    run_step,
+    shown,
+    texts,
+    visited,
+)
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 from scripts.dev.driver import wait_until
 from tools.play.lessons import LET_GOSSIP
+
+
+@pytest.fixture
+def speed() -> int:
+    return HIGHEST_SPEED
 
 
 def record_messages(page: Any) -> None:

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from support.play_page import (
+    HIGHEST_SPEED,
     centre,
     drag,
     enter,
@@ -19,6 +20,11 @@ from support.play_page import (
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
 from scripts.dev.driver import wait_until
+
+
+@pytest.fixture
+def speed() -> int:
+    return HIGHEST_SPEED
 
 
 def added_lines(page: Any, play: PlayProcess) -> list[str]:

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, enter, expect, open_lesson, press, shown
+from support.play_page import HIGHEST_SPEED, centre, choose_file, enter, expect, open_lesson, press, shown
 from support.playing import PlayProcess
 
 SCREEN = """() => [
@@ -12,6 +12,12 @@ SCREEN = """() => [
     [...document.querySelectorAll("input, select")].filter((node) => node.offsetWidth).map(({value}) => value),
     [...document.querySelectorAll("[aria-checked=true]")].map(({textContent}) => textContent),
 ]"""
+
+
+@pytest.fixture
+def speed() -> int:
+    """A reload must find the speed in its menu."""
+    return HIGHEST_SPEED
 
 
 def assert_reload_changes_nothing(page: Any) -> None:

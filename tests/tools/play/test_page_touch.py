@@ -8,6 +8,7 @@ from support.pages import resize
 from support.play_page import (
     IS_IN_VIEW,
     PHONE,
+    SKIPPING_SPEED,
     centre,
     enter,
     expect,
@@ -58,7 +59,7 @@ class Finger:
 @pytest.fixture
 def phone(chromium: Any, play: PlayProcess) -> Iterator[Any]:
     with visited(
-        chromium, play.address, viewport=PHONE, has_touch=True, is_mobile=True, reduced_motion="reduce"
+        chromium, play.address, SKIPPING_SPEED, viewport=PHONE, has_touch=True, is_mobile=True, reduced_motion="reduce"
     ) as page:
         shown(page, INITIAL_LINES)
         page.evaluate(WATCH_CLICKS)
@@ -128,7 +129,7 @@ def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, sc
     viewport = {"width": 1280, "height": 440} if screen == "wide" else {"width": 390, "height": 600}
     is_phone = screen == "phone"
     options = {"viewport": viewport, "has_touch": is_phone, "is_mobile": is_phone, "reduced_motion": "reduce"}
-    with visited(chromium, play.address, **options) as page:
+    with visited(chromium, play.address, SKIPPING_SPEED, **options) as page:
         if lesson:
             open_lesson(page, play, lesson)
         for node in (0, 1, 1, 10, 11, 11, 0):
