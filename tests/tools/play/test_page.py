@@ -6,7 +6,19 @@ from typing import Any
 import pytest
 from support.errors import not_running
 from support.pages import axe
-from support.play_page import LECTURE, OVERLAPS, PHONE, centre, drag, enter, expect, shown, texts, visited
+from support.play_page import (
+    LECTURE,
+    OVERLAPS,
+    PHONE,
+    SKIPPING_SPEED,
+    centre,
+    drag,
+    enter,
+    expect,
+    shown,
+    texts,
+    visited,
+)
 from support.playing import PlayProcess
 
 from scripts.dev.driver import run, wait_until
@@ -52,7 +64,7 @@ def test_first_err_dep_on_a_phone(play: PlayProcess, chromium: Any) -> None:
 
 
 def test_first_err_dep_in_firefox(play: PlayProcess, firefox: Any, downloads: Path) -> None:
-    with visited(firefox, play.address) as page:
+    with visited(firefox, play.address, SKIPPING_SPEED) as page:
         follow_hints(page)
         page.click("#save")
         saved = downloads / "script.txt"

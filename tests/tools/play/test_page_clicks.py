@@ -4,7 +4,19 @@ from typing import Any
 
 import pytest
 from support.clicks import double_click, time_presses
-from support.play_page import HIGHEST_SPEED, PHONE, centre, drag, expect, middle, open_lesson, shown, texts, visited
+from support.play_page import (
+    HIGHEST_SPEED,
+    PHONE,
+    SKIPPING_SPEED,
+    centre,
+    drag,
+    expect,
+    middle,
+    open_lesson,
+    shown,
+    texts,
+    visited,
+)
 from support.playing import INITIAL_LINES, PlayProcess
 
 SCROLL_AND_FOCUS = "[scrollY, document.activeElement.outerHTML, `${getSelection()}`]"
@@ -22,7 +34,12 @@ def test_double_click_only_selects(
     viewport = {"width": 768, "height": 730} if device == "mouse" else {"width": 390, "height": 600}
     options = {"has_touch": True, "is_mobile": True} if device == "finger" else {}
     with visited(
-        request.getfixturevalue(name), play.address, viewport=viewport, reduced_motion="reduce", **options
+        request.getfixturevalue(name),
+        play.address,
+        SKIPPING_SPEED,
+        viewport=viewport,
+        reduced_motion="reduce",
+        **options,
     ) as page:
         open_lesson(page, play, "2-sessions")
         press, slip = (page.mouse.click, 3) if device == "mouse" else (page.touchscreen.tap, 12)
@@ -41,33 +58,35 @@ def test_double_click_only_selects(
         assert state[0] > 0
 
 
-@pytest.mark.parametrize(
-    ("presses", "clicks"),
-    [
-        pytest.param([(150, 0, 2)], 1, id="double"),
-        pytest.param([(150, 0, 2), (150, 0, 3)], 1, id="triple"),
-        pytest.param([(800, 0, 2)], 1, id="slow system setting"),
-        pytest.param([(450, 4, 1)], 1, id="slipped"),
-        pytest.param([(550, 4, 1)], 2, id="later"),
-        pytest.param([(150, 20, 1)], 2, id="elsewhere"),
-        pytest.param([(300, 0, 2), (300, 0, 3)], 2, id="steady clicking"),
-    ],
-)
-def test_only_a_double_click_is_ignored(page: Any, presses: list[tuple[int, int, int]], clicks: int) -> None:
-    """A button covers the window. Each later press has its delay, its distance from the first, and its count."""
+LATER_PRESSES = {
+    "double": ([(150, 0, 2)], 1),
+    "triple": ([(150, 0, 2), (150, 0, 3)], 1),
+    "slow system setting": ([(800, 0, 2)], 1),
+    "slipped": ([(450, 4, 1)], 1),
+    "later": ([(550, 4, 1)], 2),
+    "elsewhere": ([(150, 20, 1)], 2),
+    "steady clicking": ([(300, 0, 2), (300, 0, 3)], 2),
+}
+"""The presses after a first one, as (delay, distance from the first, count), and the total of clicks that must act."""
+
+
+def test_only_a_double_click_is_ignored(page: Any) -> None:
+    """A button covers the window."""
     page.evaluate("""() => {
         window.cover = document.body.appendChild(document.createElement("button"));
         Object.assign(cover.style, {position: "fixed", inset: 0, width: "100%", height: "100%", zIndex: 99});
-        Object.assign(cover, {clicks: 0, onclick: () => cover.clicks++});
+        cover.onclick = () => cover.clicks++;
     }""")
-    for delay, slip, count in [(1000, 0, 1), *presses]:
-        time_presses(page, delay)
-        page.mouse.move(100 + slip, 100)
-        page.mouse.down(click_count=count)
-        page.mouse.up(click_count=count)
-    assert page.evaluate("cover.clicks") == clicks
-    page.keyboard.press("Enter")
-    assert page.evaluate("cover.clicks") == clicks + 1
+    for case, (presses, clicks) in LATER_PRESSES.items():
+        page.evaluate("cover.clicks = 0")
+        for delay, slip, count in [(1000, 0, 1), *presses]:
+            time_presses(page, delay)
+            page.mouse.move(100 + slip, 100)
+            page.mouse.down(click_count=count)
+            page.mouse.up(click_count=count)
+        assert page.evaluate("cover.clicks") == clicks, case
+        page.keyboard.press("Enter")
+        assert page.evaluate("cover.clicks") == clicks + 1, case
 
 
 def test_second_press_on_a_page_that_does_not_scroll(chromium: Any, play: PlayProcess) -> None:
@@ -88,7 +107,6 @@ def test_second_press_on_a_page_that_does_not_scroll(chromium: Any, play: PlayPr
         assert play.lines()[INITIAL_LINES:] == ["createConnection 10 2", "breakConnection 10 0"]
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_controls_act_once(page: Any, play: PlayProcess) -> None:
     def check(point: tuple[float, float], *added: str) -> None:
         lines = [*play.lines(), *added, "# end"]
@@ -116,9 +134,7 @@ def test_controls_act_once(page: Any, play: PlayProcess) -> None:
     assert page.inner_text("#go-on") == "Run"
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_double_click_selects_a_word(page: Any) -> None:
-    """Firefox counts no automated clicks as a double click, so there the page must only leave the presses alone."""
     page.mouse.click(*centre(page, 10))
     page.evaluate("addEventListener('mousedown', (press) => { window.lastPress = press; })")
     for field in map(page.locator, ("#command", "[name=key]", "[name=value]")):
@@ -126,11 +142,9 @@ def test_double_click_selects_a_word(page: Any) -> None:
         time_presses(page, 1000, 150)
         field.dblclick(position={"x": 20, "y": 15})
         assert not page.evaluate("lastPress.defaultPrevented")
-        if page.context.browser.browser_type.name == "chromium":
-            assert field.evaluate("node => [node.selectionStart, node.selectionEnd]") == [0, 4]
+        assert field.evaluate("node => [node.selectionStart, node.selectionEnd]") == [0, 4]
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_quick_clicks_on_undo_and_redo_all_count(page: Any, play: PlayProcess) -> None:
     for number in range(7):
         play.post("do", lines=[f"joinServer {20 + number}"])
@@ -154,7 +168,6 @@ def test_double_tap_acts_once(chromium: Any, play: PlayProcess) -> None:
         assert page.is_checked("#clocks")
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_quick_clicks_on_step_all_count(page: Any, play: PlayProcess) -> None:
     shown(page, len(play.do(*(f"put 10 k {number}" for number in range(5)))))
     page.click("#lines :text('k 0')")

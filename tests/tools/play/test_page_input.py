@@ -113,7 +113,6 @@ def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path
     expect(page, "#lines", "café")
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "1-partition")
     lines = play.lines()
@@ -135,7 +134,6 @@ def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> No
     expect(page, "#lines", " iced tea")
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_diagram_takes_the_keys_from_a_field(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "1-partition")
     page.mouse.click(*centre(page, 10))

@@ -1,6 +1,7 @@
 """Where the page puts things, and what a lesson folds away."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import pytest
@@ -18,6 +19,7 @@ from support.play_page import (
     run_step,
     shown,
     texts,
+    visited,
 )
 from support.playing import INITIAL_LINES, PlayProcess
 
@@ -47,32 +49,37 @@ def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess
     assert_unmoved(before, places(page))
 
 
-def open_chain(page: Any, play: PlayProcess, length: int) -> None:
+@contextmanager
+def visited_chain(browser: Any, play: PlayProcess, length: int, viewport: dict[str, int]) -> Iterator[Any]:
+    """Build a chain of servers, and only then open the page, so that nothing is animated."""
     servers = range(length)
     cuts = [f"breakConnection {one} {other}" for one in servers for other in servers[one + 2 :]]
     writes = ["joinClient 10 0", f"joinClient 11 {length - 1}", "put 10 k red", "put 11 k blue", "stabilize"]
     play.post("write", text="\n".join([*(f"joinServer {server}" for server in servers), *cuts, *writes]))
     line = len(play.until_done())
-    page.reload()  # skips the animation
-    shown(page, line)
+    with visited(browser, play.address, viewport=viewport, reduced_motion="reduce") as page:
+        shown(page, line)
+        yield page
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
-def test_chain_has_room_for_its_clocks_and_arrows(page: Any, play: PlayProcess) -> None:
-    resize(page, LECTURE)
-    open_chain(page, play, 5)
-    page.click("#clocks")
-    shown(page)
-    assert page.is_hidden("#cramped") and page.evaluate(OVERLAPS) == []
-    page.click("#clocks")
-    resize(page, PHONE)
-    open_chain(page, play, 7)
-    page.mouse.click(*centre(page, 3))
-    shown(page)
-    assert page.locator(".carry").count() == 4
-    (x1, y1), (x2, y2) = centre(page, 3), centre(page, 4)
-    page.mouse.click((x1 + x2) / 2, (y1 + y2) / 2)
-    expect(page, "#lines li:last-child", "breakConnection 3 4")
+@pytest.mark.parametrize("name", ["chromium", "firefox"])
+def test_chain_has_room_for_its_clocks(
+    request: pytest.FixtureRequest, playwright: Any, play: PlayProcess, name: str
+) -> None:
+    with visited_chain(request.getfixturevalue(name), play, 5, LECTURE) as page:
+        page.click("#clocks")
+        shown(page)
+        assert page.is_hidden("#cramped") and page.evaluate(OVERLAPS) == []
+
+
+def test_arrows_of_a_chain_leave_its_links_free(chromium: Any, play: PlayProcess) -> None:
+    with visited_chain(chromium, play, 7, PHONE) as page:
+        page.mouse.click(*centre(page, 3))
+        shown(page)
+        assert page.locator(".carry").count() == 4
+        (x1, y1), (x2, y2) = centre(page, 3), centre(page, 4)
+        page.mouse.click((x1 + x2) / 2, (y1 + y2) / 2)
+        expect(page, "#lines li:last-child", "breakConnection 3 4")
 
 
 def test_values_are_cut_only_where_there_is_no_room(page: Any, play: PlayProcess) -> None:

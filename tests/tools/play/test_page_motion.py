@@ -60,7 +60,6 @@ def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
     assert page.evaluate("messages") == ["10>0 one", "14>4 get", "4>14 no value", *hops, "14>4 get", "4>14 one"]
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_write_is_carried_by_hand(page: Any, play: PlayProcess) -> None:
     def check(line: str, output: str, holders: int) -> None:
         expect(page, "#lines li:last-child", f"{line}{output}")

@@ -16,6 +16,7 @@ from support.play_page import (
     run_step,
     shown,
     texts,
+    visited,
 )
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
@@ -77,7 +78,7 @@ PREDICTIONS = """async (update) => {
 }"""
 
 
-def test_predicted_links_are_those_of_the_cluster(page: Any, play: PlayProcess) -> None:
+def test_predicted_links_are_those_of_the_cluster(chromium: Any, play: PlayProcess) -> None:
     rng = random.Random(0)
     commands = ["joinServer {}", "killServer {}", "joinClient {} {}", "createConnection {} {}", "breakConnection {} {}"]
     commands += ["JOINSERVER\t00{}", "killServer {} {}", "createConnection {} {}", "shapeConnection {} {} 1ms"]
@@ -85,8 +86,9 @@ def test_predicted_links_are_those_of_the_cluster(page: Any, play: PlayProcess) 
     lines = [rng.choice(commands).format(*rng.choices(ids, k=2)) for _ in range(300)]
     play.post("write", text="\n".join([*play.lines(), *lines]))
     play.until_done()
-    for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
-        assert predicted == actual, text
+    with visited(chromium, play.address) as page:
+        for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
+            assert predicted == actual, text
 
 
 def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess) -> None:
@@ -166,23 +168,22 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
     assert "What does she get?" in page.inner_text("#sentence")
 
 
-@pytest.mark.parametrize("control", ["Resume", "Back to now", "Escape"])
-def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess, control: str) -> None:
+def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "2-sessions")
     for _ in range(2):
         run_step(page)
-    page.click("#lines button:has-text('breakConnection 0 1')")
-    page.click("#step")
-    expect(page, "#notice", "Paused")
-    if control == "Escape":
-        page.keyboard.press(control)
-    else:
-        page.click(f"button:text-is('{control}')")
-    shown(page, len(play.until_done()))
-    assert page.inner_text("#pause") == "Pause"
-    if control == "Resume":
-        run_step(page)
-        expect(page, "#sentence", "Answer: swordfish")
+    for control in ("Back to now", "Escape", "Resume"):
+        page.click("#lines button:has-text('breakConnection 0 1')")
+        page.click("#step")
+        expect(page, "#notice", "Paused")
+        if control == "Escape":
+            page.keyboard.press(control)
+        else:
+            page.click(f"button:text-is('{control}')")
+        shown(page, len(play.until_done()))
+        assert page.inner_text("#pause") == "Pause", control
+    run_step(page)
+    expect(page, "#sentence", "Answer: swordfish")
 
 
 def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) -> None:

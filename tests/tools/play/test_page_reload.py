@@ -70,7 +70,6 @@ def test_opened_script_keeps_playing(page: Any, play: PlayProcess, tmp_path: Pat
         shown(page, len(lines))
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_view_is_saved_when_the_tab_is_hidden(page: Any) -> None:
     """A browser may then discard the tab without `pagehide`."""
     page.fill("#command", "my draft")

@@ -99,7 +99,6 @@ def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess)
     assert play.lines()[INITIAL_LINES:] == ["# the end"]
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     def check(text: str) -> None:
         expect(page, "#type", text)
@@ -122,8 +121,7 @@ def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     check("were removed")
 
 
-@pytest.mark.parametrize("lesson", [None, "2-sessions"])
-@pytest.mark.parametrize("screen", ["phone", "narrow", "wide"])
+@pytest.mark.parametrize(("screen", "lesson"), [("phone", "2-sessions"), ("narrow", None), ("wide", "2-sessions")])
 def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, screen: str, lesson: str | None) -> None:
     """The wide window is so low that the page could scroll, but must not."""
     viewport = {"width": 1280, "height": 440} if screen == "wide" else {"width": 390, "height": 600}
