@@ -1,6 +1,6 @@
 """Operate the page of `daadkvs play` in a browser."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from math import dist
 from pathlib import Path
@@ -12,6 +12,9 @@ from support.clicks import EVENT_CLOCK
 from support.older_browser import WITHOUT_NEWER_FUNCTIONS
 from support.playing import PlayProcess
 from tools.play.lessons import catalogue
+
+type OpenPage = Callable[..., Any]
+"""The fixture `open_page`."""
 
 LECTURE = {"width": 1280, "height": 800}
 LAPTOP = {"width": 1366, "height": 768}
@@ -180,14 +183,11 @@ def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
     shown(page, len(play.until_done()))
 
 
-def skip_steps(page: Any, play: PlayProcess, name: str, count: int) -> None:
-    """Open a lesson after *count* steps, without waiting for their animation."""
+def skip_steps(play: PlayProcess, name: str, count: int) -> None:
+    """Open a lesson and run *count* steps, without a page."""
     play.post("lesson", name=name)
     for _ in range(count):
         play.post("go-on")
-    line = len(play.until_done())
-    page.reload()
-    shown(page, line)
 
 
 def run_step(page: Any) -> None:

@@ -1,10 +1,11 @@
 """Fixtures for the tests of `daadkvs play`."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
-from support.play_page import SKIPPING_SPEED, shown, visited
+from support.play_page import SKIPPING_SPEED, OpenPage, shown, visited
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 
@@ -29,3 +30,20 @@ def page(playwright: Any, play: PlayProcess, speed: int, request: pytest.Fixture
     with visited(browser, play.address, speed, reduced_motion="reduce") as tab:
         shown(tab, INITIAL_LINES)
         yield tab
+
+
+@pytest.fixture
+def open_page(chromium: Any, play: PlayProcess, speed: int) -> Iterator[OpenPage]:
+    """Return a function that waits for the script and then opens a page like `page`, with options for `visited`.
+
+    A page doesn't animate the lines that ran before it was opened, so this is the cheap way to a distant state.
+    """
+    with ExitStack() as stack:
+
+        def open_at_the_end(**options: Any) -> Any:
+            line = len(play.until_done())
+            tab = stack.enter_context(visited(chromium, play.address, speed, reduced_motion="reduce", **options))
+            shown(tab, line)
+            return tab
+
+        yield open_at_the_end

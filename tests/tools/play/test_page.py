@@ -11,6 +11,7 @@ from support.play_page import (
     OVERLAPS,
     PHONE,
     SKIPPING_SPEED,
+    OpenPage,
     centre,
     drag,
     enter,
@@ -185,8 +186,7 @@ def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> 
     assert page.evaluate(OVERLAPS) == []
 
 
-def test_recovery_lists_siblings(page: Any, play: PlayProcess) -> None:
+def test_recovery_lists_siblings(open_page: OpenPage, play: PlayProcess) -> None:
     play.do("put 10 k a", "put 11 k b", "stabilize", "killServer 1", "joinServer 1")
-    page.reload()
-    shown(page, 13)
+    page = open_page()
     assert texts(page, ".recovery li") == ["k: b (line 10)", "k: a (line 9, sibling)"]

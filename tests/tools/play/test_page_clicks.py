@@ -8,6 +8,7 @@ from support.play_page import (
     HIGHEST_SPEED,
     PHONE,
     SKIPPING_SPEED,
+    OpenPage,
     centre,
     drag,
     expect,
@@ -145,10 +146,10 @@ def test_double_click_selects_a_word(page: Any) -> None:
         assert field.evaluate("node => [node.selectionStart, node.selectionEnd]") == [0, 4]
 
 
-def test_quick_clicks_on_undo_and_redo_all_count(page: Any, play: PlayProcess) -> None:
+def test_quick_clicks_on_undo_and_redo_all_count(open_page: OpenPage, play: PlayProcess) -> None:
     for number in range(7):
         play.post("do", lines=[f"joinServer {20 + number}"])
-    shown(page, INITIAL_LINES + 7)
+    page = open_page()
     for control, clicks, left in (("#undo", 6, 1), ("#redo", 3, 4)):
         time_presses(page, 1000, *[100] * (clicks - 1))
         page.click(control, click_count=clicks)
@@ -168,8 +169,9 @@ def test_double_tap_acts_once(chromium: Any, play: PlayProcess) -> None:
         assert page.is_checked("#clocks")
 
 
-def test_quick_clicks_on_step_all_count(page: Any, play: PlayProcess) -> None:
-    shown(page, len(play.do(*(f"put 10 k {number}" for number in range(5)))))
+def test_quick_clicks_on_step_all_count(open_page: OpenPage, play: PlayProcess) -> None:
+    play.do(*(f"put 10 k {number}" for number in range(5)))
+    page = open_page()
     page.click("#lines :text('k 0')")
     page.select_option("#speed", "1")
     time_presses(page, 1000, 100, 100)

@@ -7,6 +7,7 @@ from support.play_page import (
     LOW_LAPTOP,
     OVERLAPS,
     PHONE,
+    OpenPage,
     centre,
     enter,
     expect,
@@ -59,8 +60,9 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     assert texts(page, ".server .siblings") == ["sibling: blue"] * 3
 
 
-def test_version_vector_lags_behind_the_clock(page: Any, play: PlayProcess) -> None:
-    skip_steps(page, play, "3-concurrent-writes", 6)
+def test_version_vector_lags_behind_the_clock(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "3-concurrent-writes", 6)
+    page = open_page()
     assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round [2, 1, 2]"])
     run_step(page)
     assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]
@@ -207,9 +209,10 @@ def test_restart_adds_a_column(page: Any, play: PlayProcess) -> None:
     expect(page, ".put", "adds 1 to S0′")
 
 
-def test_25_servers(page: Any, play: PlayProcess) -> None:
-    page.click("#clocks")
+def test_25_servers(open_page: OpenPage, play: PlayProcess) -> None:
     play.do(*(f"joinServer {server_id}" for server_id in range(20, 40)), "put 10 k a", "put 11 k b")
+    page = open_page()
+    page.click("#clocks")
     shown(page, 30)
     assert rows(page, "#writes") == ["S0 S3 concurrent with", "a 1 0 b", "b 0 1 a"]
     for server_id in range(20, 25):

@@ -2,7 +2,19 @@
 
 from typing import Any
 
-from support.play_page import BRANCH_UNDO, enter, expect, open_lesson, paste, press, run_step, shown, texts
+from support.play_page import (
+    BRANCH_UNDO,
+    OpenPage,
+    enter,
+    expect,
+    open_lesson,
+    paste,
+    press,
+    run_step,
+    shown,
+    skip_steps,
+    texts,
+)
 from support.playing import PlayProcess
 
 PAGE = "#context, #sentence, #go-on"
@@ -57,16 +69,15 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]
 
 
-def test_every_later_page_warns_until_the_lesson_is_restored(page: Any, play: PlayProcess) -> None:
+def test_every_later_page_warns_until_the_lesson_is_restored(open_page: OpenPage, play: PlayProcess) -> None:
     def check(warns: bool) -> None:
         page.locator("#deviation").wait_for(state="visible" if warns else "hidden")
         shown(page, len(play.until_done()))
         assert texts(page, PAGE) == last_page
         assert ("salad" in page.inner_text("#stage")) != warns
 
-    open_lesson(page, play, "1-partition")
-    for _ in range(4):
-        run_step(page)
+    skip_steps(play, "1-partition", 4)
+    page = open_page()
     enter(page, "versions 0", "# my note")
     expect(page, "#lines", "my note")
     assert page.is_hidden("#deviation")

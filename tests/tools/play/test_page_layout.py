@@ -11,6 +11,7 @@ from support.play_page import (
     LECTURE,
     OVERLAPS,
     PHONE,
+    OpenPage,
     assert_unmoved,
     centre,
     expect,
@@ -35,11 +36,10 @@ def test_kill_and_revival_move_no_node(page: Any, play: PlayProcess) -> None:
             assert_unmoved(before, places(page))
 
 
-def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess) -> None:
-    resize(page, LAPTOP)
+def test_no_label_touches_a_client_with_six_servers(open_page: OpenPage, play: PlayProcess) -> None:
     play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in range(6)))
     play.do("put 10 k mediumpurple", "put 11 k mediumorchid", "stabilize", *(f"get 2{one} k" for one in range(6)))
-    page.reload()  # skips the animation
+    page = open_page(viewport=LAPTOP)
     for is_squeezed in (True, False):  # legible clocks leave no room to route every line around the labels
         page.click("#clocks")
         shown(page, 24)

@@ -9,6 +9,7 @@ from support.play_page import (
     LAPTOP,
     OVERLAPS,
     PHONE,
+    OpenPage,
     assert_unmoved,
     centre,
     enter,
@@ -228,9 +229,9 @@ def test_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
         assert len({centre(page, int(node)) for node in ["0", "10", *ids]}) == 2 + len(ids)
 
 
-def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
-    resize(page, PHONE)
-    skip_steps(page, play, "5-chain", 4)
+def test_chain_on_a_phone(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "5-chain", 4)
+    page = open_page(viewport=PHONE)
     assert texts(page, ".bridge title") == ["Restore 2–3"]
     size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"
     assert page.locator(".server .node-clock text").first.evaluate(size) >= 11

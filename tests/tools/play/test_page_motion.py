@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from support.play_page import (
     HIGHEST_SPEED,
+    OpenPage,
     centre,
     enter,
     expect,
@@ -88,8 +89,9 @@ def test_write_is_carried_by_hand(page: Any, play: PlayProcess) -> None:
     assert page.locator(".carry").count() == 2 * 3
 
 
-def test_server_sends_the_value_that_the_client_rejects(page: Any, play: PlayProcess) -> None:
-    shown(page, len(play.do("put 10 k old", "stabilize", "put 10 k new", "joinClient 10 1", "breakConnection 10 0")))
+def test_server_sends_the_value_that_the_client_rejects(open_page: OpenPage, play: PlayProcess) -> None:
+    play.do("put 10 k old", "stabilize", "put 10 k new", "joinClient 10 1", "breakConnection 10 0")
+    page = open_page()
     record_messages(page)
     shown(page, len(play.do("get 10 k")))
     assert (page.evaluate("messages"), texts(page, ".client .answer")) == (["10>1 get", "1>10 old"], ["ERR_DEP"])
@@ -101,8 +103,9 @@ def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
     assert (texts(page, ".server .value"), page.evaluate("messages")) == (["59"], [])
 
 
-def test_single_step(page: Any, play: PlayProcess) -> None:
-    shown(page, len(play.do("put 10 k red", "stabilize")))
+def test_single_step(open_page: OpenPage, play: PlayProcess) -> None:
+    play.do("put 10 k red", "stabilize")
+    page = open_page()
     page.click("#lines :text('joinClient 11')")
     for holders in range(1, 4):
         page.click("#step")

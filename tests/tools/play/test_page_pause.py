@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from support.play_page import (
     HIGHEST_SPEED,
+    OpenPage,
     centre,
     drag,
     enter,
@@ -15,8 +16,8 @@ from support.play_page import (
     press,
     run_step,
     shown,
+    skip_steps,
     texts,
-    visited,
 )
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
@@ -78,17 +79,16 @@ PREDICTIONS = """async (update) => {
 }"""
 
 
-def test_predicted_links_are_those_of_the_cluster(chromium: Any, play: PlayProcess) -> None:
+def test_predicted_links_are_those_of_the_cluster(open_page: OpenPage, play: PlayProcess) -> None:
     rng = random.Random(0)
     commands = ["joinServer {}", "killServer {}", "joinClient {} {}", "createConnection {} {}", "breakConnection {} {}"]
     commands += ["JOINSERVER\t00{}", "killServer {} {}", "createConnection {} {}", "shapeConnection {} {} 1ms"]
     ids = [0, 1, 2, 3, 10, 11, 12, 20]
     lines = [rng.choice(commands).format(*rng.choices(ids, k=2)) for _ in range(300)]
     play.post("write", text="\n".join([*play.lines(), *lines]))
-    play.until_done()
-    with visited(chromium, play.address) as page:
-        for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
-            assert predicted == actual, text
+    page = open_page()
+    for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
+        assert predicted == actual, text
 
 
 def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess) -> None:
@@ -168,10 +168,9 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
     assert "What does she get?" in page.inner_text("#sentence")
 
 
-def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "2-sessions")
-    for _ in range(2):
-        run_step(page)
+def test_return_to_the_present_ends_the_pause(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "2-sessions", 2)
+    page = open_page()
     for control in ("Back to now", "Escape", "Resume"):
         page.click("#lines button:has-text('breakConnection 0 1')")
         page.click("#step")
@@ -186,9 +185,10 @@ def test_return_to_the_present_ends_the_pause(page: Any, play: PlayProcess) -> N
     expect(page, "#sentence", "Answer: swordfish")
 
 
-def test_command_acts_at_the_line_on_the_screen(page: Any, play: PlayProcess) -> None:
+def test_command_acts_at_the_line_on_the_screen(open_page: OpenPage, play: PlayProcess) -> None:
     """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo, which returns."""
-    shown(page, len(play.do(*(f"put 10 k {line}" for line in range(9, 13)))))
+    play.do(*(f"put 10 k {line}" for line in range(9, 13)))
+    page = open_page()
     for controls, line in (([9, "#step"], 10), ([9, "#step", 11], 11), ([9, "#step", 12], 12), (["#pause"], 12)):
         for control in controls:
             page.click(control if isinstance(control, str) else f"#lines :text('k {control}')")

@@ -9,6 +9,7 @@ from support.play_page import (
     IS_IN_VIEW,
     LECTURE,
     PHONE,
+    OpenPage,
     centre,
     choose_file,
     edit,
@@ -106,8 +107,9 @@ def test_undo_and_redo_return_to_the_place_in_a_lesson(page: Any, play: PlayProc
         use(control, expected)
 
 
-def test_failures_leave_the_lesson_alone(page: Any, play: PlayProcess) -> None:
-    skip_steps(page, play, "first-steps", 4)
+def test_failures_leave_the_lesson_alone(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "first-steps", 4)
+    page = open_page()
     answer = texts(page, LESSON_PAGE)
     shown(page, len(play.do("get 12 color")))
     assert (texts(page, LESSON_PAGE), texts(page, "#keys button")) == (answer, ["colour"])
@@ -118,8 +120,9 @@ def test_failures_leave_the_lesson_alone(page: Any, play: PlayProcess) -> None:
         assert page.is_hidden("#refusal")
 
 
-def test_restored_lesson_shows_its_own_key(page: Any, play: PlayProcess) -> None:
-    skip_steps(page, play, "3-concurrent-writes", 6)
+def test_restored_lesson_shows_its_own_key(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "3-concurrent-writes", 6)
+    page = open_page()
     shown(page, len(play.do("get 11 colour")))
     run_step(page)
     shown(page, len(play.do("get 11 colour")))
@@ -129,8 +132,9 @@ def test_restored_lesson_shows_its_own_key(page: Any, play: PlayProcess) -> None
     assert texts(page, "#keys [aria-checked=true]") == ["shape"]
 
 
-def test_edit_of_an_earlier_step_warns_at_the_same_question(page: Any, play: PlayProcess) -> None:
-    skip_steps(page, play, "first-steps", 1)
+def test_edit_of_an_earlier_step_warns_at_the_same_question(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, "first-steps", 1)
+    page = open_page()
     press(page, "PageDown", "Run")
     edit(page, "put 10 colour red", "put 10 colour pink")
     expect(page, "#deviation", "your changes")
