@@ -100,7 +100,8 @@ def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess)
 
 
 def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
-    def check(text: str) -> None:
+    def check(text: str, line: int) -> None:
+        shown(page, line)
         expect(page, "#type", text)
         assert page.locator("#type").get_by_text(text).evaluate(IS_IN_VIEW)
 
@@ -108,17 +109,20 @@ def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     shown(page, len(play.do("put 10 k one", "killServer 3")))
     page.mouse.click(*centre(page, 11))
     page.click("#inspector :text('Put')")
-    check("not running")
-    for lines, text in (("get 10 k", "k:one"), ("printStore 1", "(empty)"), ("killServer 7\nget 10 k", "server 7 is")):
+    check("not running", 11)
+    for lines, text, last_line in (
+        ("get 10 k", "k:one", 13),
+        ("printStore 1", "(empty)", 15),
+        ("killServer 7\nget 10 k", "server 7 is", 18),
+    ):
         page.fill("#command", "")
         paste(page, "#command", f"# next\n{lines}")
-        shown(page, len(play.until_done()))
-        check(text)
+        check(text, last_line)
     enter(page, "stabilize")
     page.locator("#result").wait_for(state="hidden")
     page.click("#lines :text('k one')")
     enter(page, "stabilize")
-    check("were removed")
+    check("were removed", 10)
 
 
 @pytest.mark.parametrize(("screen", "lesson"), [("phone", "2-sessions"), ("narrow", None), ("wide", "2-sessions")])
