@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from base.diagnostics.tracing import read_run
 from scripts.dev.driver import run
 from scripts.dev.lab_cluster import LabMasterProcess, run_on
 from scripts.dev.lab_dask import LabDaskCluster
@@ -41,6 +42,19 @@ def test_workers_are_not_idle(cluster: LabDaskCluster) -> None:
         assert master.do("joinServer 0") == (b"", [])
         assert idle(cluster) == (0, False)
     assert idle(cluster) == (3, True)
+
+
+def test_placement_and_traces(cluster: LabDaskCluster) -> None:
+    """test_runs.py has the rules that don't depend on the backend."""
+    cluster.driver.path("/tmp/home/places").write_text("7: delta\n")
+    with LabMasterProcess(cluster, "--place", "/tmp/home/places", "--trace", "/tmp/home/trace") as master:
+        output = master.do("joinServer 5\njoinServer 3\njoinClient 10 5\njoinServer 7\nput 10 k v\nget 10 k")
+        refusal = "joinServer: server 7 could not be started: host delta can't be used: it is not in the cluster"
+        assert output == (b"k:v\n", [refusal])
+        placed = {"server 5": "alpha", "server 3": "beta", "client 10": "gamma"}
+        assert {name: master.where()[name][0].name for name in placed} == placed
+        master.end()
+    assert read_run(cluster.driver.path("/tmp/home/trace")).keys() == {"master", *placed}
 
 
 def test_unreachable_worker(cluster: LabDaskCluster) -> None:

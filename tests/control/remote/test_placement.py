@@ -2,6 +2,8 @@
 
 import fcntl
 import shutil
+from contextlib import suppress
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -48,69 +50,75 @@ def run_job(cluster: SshCluster, hosts: str, directory: str, script: str, *optio
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
+@pytest.mark.parametrize("cluster", ["ssh"], indirect=True)
 class TestDataDirectoryOnHosts:
-    def test_shared_store_moves(self, fresh_cluster: SshCluster) -> None:
-        hosts = fresh_cluster.driver.path(f"{SHARED}/hosts")
-        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
-        assert run_job(fresh_cluster, "beta,gamma", SHARED, READ + "joinServer 1\n") == SUCCESS
+    @pytest.fixture(autouse=True)
+    def _remove_data(self, cluster: SshCluster) -> None:
+        for host, directory in product(cluster.hosts, (SHARED, "/tmp/data")):
+            with suppress(FileNotFoundError):
+                shutil.rmtree(host.path(directory))
+
+    def test_shared_store_moves(self, cluster: SshCluster) -> None:
+        hosts = cluster.driver.path(f"{SHARED}/hosts")
+        assert run_job(cluster, "alpha", SHARED, WRITE).status == 0
+        assert run_job(cluster, "beta,gamma", SHARED, READ + "joinServer 1\n") == SUCCESS
         assert hosts.read_text() == "0 beta\n1 gamma\n"
-        fresh_cluster.driver.path("/tmp/places").write_text("0: gamma\n")
-        assert run_job(fresh_cluster, "beta,gamma", SHARED, READ, "--place", "/tmp/places") == SUCCESS
+        cluster.driver.path("/tmp/places").write_text("0: gamma\n")
+        assert run_job(cluster, "beta,gamma", SHARED, READ, "--place", "/tmp/places") == SUCCESS
         assert hosts.read_text() == "0 gamma\n1 gamma\n"
 
-    def test_store_in_use_is_refused(self, fresh_cluster: SshCluster) -> None:
-        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
-        with fresh_cluster.driver.path(f"{SHARED}/server-0/lock").open("r+b") as lock:
+    def test_store_in_use_is_refused(self, cluster: SshCluster) -> None:
+        assert run_job(cluster, "alpha", SHARED, WRITE).status == 0
+        with cluster.driver.path(f"{SHARED}/server-0/lock").open("r+b") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)
-            result = run_job(fresh_cluster, "beta", SHARED, READ, "--timeout", "3")
+            result = run_job(cluster, "beta", SHARED, READ, "--timeout", "3")
         assert (result.stdout, result.status) == (b"", 1)
         assert "in use" in result.errors[0]
-        assert run_job(fresh_cluster, "gamma", SHARED, READ) == SUCCESS
+        assert run_job(cluster, "gamma", SHARED, READ) == SUCCESS
 
-    def test_lock_files_are_deleted(self, fresh_cluster: SshCluster) -> None:
-        alpha = fresh_cluster.workers[0]
-        with MasterProcess("--hosts", "alpha", "--data-dir", "/tmp/data", prefix=fresh_cluster.prefix) as master:
+    def test_lock_files_are_deleted(self, cluster: SshCluster) -> None:
+        alpha = cluster.workers[0]
+        with MasterProcess("--hosts", "alpha", "--data-dir", "/tmp/data", prefix=cluster.prefix) as master:
             assert master.do(WRITE).errors == []
-            fresh_cluster.driver.path("/tmp/data/lock").unlink()
-            result = run_job(fresh_cluster, "alpha", "/tmp/data", READ)
+            cluster.driver.path("/tmp/data/lock").unlink()
+            result = run_job(cluster, "alpha", "/tmp/data", READ)
             assert result == (b"", f"error: host alpha: {directory_in_use('/tmp/data')}\n", 2)
             for name in ("lock-alpha", "server-0/lock"):
                 alpha.path(f"/tmp/data/{name}").unlink()
-            result = run_job(fresh_cluster, "alpha", "/tmp/data", READ, "--timeout", "3")
+            result = run_job(cluster, "alpha", "/tmp/data", READ, "--timeout", "3")
             assert (result.stdout, result.status) == (b"", 1)
             assert result.errors[0].endswith(store_in_use(Path("/tmp/data/server-0")))
-        assert run_job(fresh_cluster, "alpha", "/tmp/data", READ) == SUCCESS
+        assert run_job(cluster, "alpha", "/tmp/data", READ) == SUCCESS
 
-    def test_copy_is_refused(self, fresh_cluster: SshCluster) -> None:
-        alpha, beta, _ = fresh_cluster.workers
-        assert run_job(fresh_cluster, "alpha", "/tmp/data", WRITE).status == 0
+    def test_copy_is_refused(self, cluster: SshCluster) -> None:
+        alpha, beta, _ = cluster.workers
+        assert run_job(cluster, "alpha", "/tmp/data", WRITE).status == 0
         shutil.copytree(alpha.path("/tmp/data"), beta.path("/tmp/data"))
-        result = run_job(fresh_cluster, "beta", "/tmp/data", READ)
+        result = run_job(cluster, "beta", "/tmp/data", READ)
         assert (result.stdout, result.status) == (b"", 1)
         assert store_unreachable("server 0", "alpha") in result.errors[0]
 
-    def test_emptied_store_is_refused(self, fresh_cluster: SshCluster) -> None:
-        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
-        for file in fresh_cluster.driver.path(f"{SHARED}/server-0").iterdir():
+    def test_emptied_store_is_refused(self, cluster: SshCluster) -> None:
+        assert run_job(cluster, "alpha", SHARED, WRITE).status == 0
+        for file in cluster.driver.path(f"{SHARED}/server-0").iterdir():
             file.unlink()
-        assert run_job(fresh_cluster, "beta", SHARED, READ).status == 1
+        assert run_job(cluster, "beta", SHARED, READ).status == 1
 
-    def test_leftover_on_host_hides_local_store(self, fresh_cluster: SshCluster) -> None:
-        assert run_job(fresh_cluster, "alpha", "/tmp/data", READ) == (b"", "", 0)
-        shutil.rmtree(fresh_cluster.driver.path("/tmp/data"))
-        assert run(WRITE, "--data-dir=/tmp/data", prefix=fresh_cluster.prefix).status == 0
-        result = run_job(fresh_cluster, "alpha", "/tmp/data", READ)
+    def test_leftover_on_host_hides_local_store(self, cluster: SshCluster) -> None:
+        assert run_job(cluster, "alpha", "/tmp/data", READ) == (b"", "", 0)
+        shutil.rmtree(cluster.driver.path("/tmp/data"))
+        assert run(WRITE, "--data-dir=/tmp/data", prefix=cluster.prefix).status == 0
+        result = run_job(cluster, "alpha", "/tmp/data", READ)
         assert (result.stdout, result.status) == (b"", 0)
         (warning,) = result.errors
         assert "/tmp/data/server-0 on host alpha" in warning and "/tmp/data/server-0 on this machine" in warning
 
-    def test_local_store_on_shared_disk(self, fresh_cluster: SshCluster) -> None:
-        assert run(WRITE, f"--data-dir={SHARED}", prefix=fresh_cluster.prefix).status == 0
-        assert run_job(fresh_cluster, "alpha", SHARED, READ) == SUCCESS
+    def test_local_store_on_shared_disk(self, cluster: SshCluster) -> None:
+        assert run(WRITE, f"--data-dir={SHARED}", prefix=cluster.prefix).status == 0
+        assert run_job(cluster, "alpha", SHARED, READ) == SUCCESS
 
-    def test_relative_path_is_explained(self, fresh_cluster: SshCluster) -> None:
-        fresh_cluster.workers[0].path("/tmp/project").touch()
-        result = run_job(fresh_cluster, "alpha", "project/data", READ)
+    def test_relative_path_is_explained(self, cluster: SshCluster) -> None:
+        cluster.workers[0].path("/tmp/project").touch()
+        result = run_job(cluster, "alpha", "project/data", READ)
         assert result.status == 2
         assert "--data-dir is /tmp/project/data on every host (a relative path" in result.stderr

@@ -1,12 +1,11 @@
 """Tests of ordinary runs on several hosts: placement, output, traces and histories."""
 
-import json
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from support.hosts import BACKENDS, parametrize_backends
+from support.hosts import parametrize_backends
 
 from base.diagnostics import tracing
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
@@ -14,14 +13,9 @@ from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
 
 pytestmark = pytest.mark.long
 
-ALSO_WITH_DASK = ("test_round_robin", "test_placement_file", "test_traces_and_history")
-
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    if metafunc.definition.name in ALSO_WITH_DASK:
-        metafunc.parametrize("cluster", BACKENDS, indirect=True)
-    else:
-        parametrize_backends(metafunc)
+    parametrize_backends(metafunc)
 
 
 def hosts_of(master: LabMasterProcess) -> dict[str, str]:
@@ -80,27 +74,22 @@ def test_placement_file(cluster: LabCluster) -> None:
         }  # fmt: skip
 
 
-def test_hosts_in_status(cluster: LabCluster) -> None:
-    result = run_on(cluster, "joinServer 0\njoinServer 1\njoinClient 5 1\nstatus\n", "--json")
-    status = json.loads(result.stdout.splitlines()[-1])["status"]
-    assert [server["host"] for server in status["servers"]] == ["alpha", "beta"]
-    assert [client["host"] for client in status["clients"]] == ["gamma"]
-
-
 FROM_PYTHON = """
 import sys
 import daadkvs
 with daadkvs.Run(*sys.argv[1:]) as run:
     run.join_server(0)
+    run.join_server(1)
     run.join_client(5, 0)
     print(run.hosts(), run.status().partitions)
 """
 
 
 def test_hosts_in_python(cluster: LabCluster) -> None:
+    """They come from the `host` fields of `status` in `--json`."""
     command = [*cluster.prefix, "env", f"PYTHONPATH={ROOT}", sys.executable, "-c", FROM_PYTHON, *cluster.options]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=LIMIT_SECONDS)
-    assert done.stdout == "{0: 'alpha', 5: 'beta'} [[0]]\n"
+    assert done.stdout == "{0: 'alpha', 1: 'beta', 5: 'gamma'} [[0, 1]]\n"
 
 
 def test_tour(cluster: LabCluster) -> None:
