@@ -1,7 +1,7 @@
 """Open pages in the system's browsers with Playwright."""
 
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,8 @@ FLAGS = (
     "--disable-component-update",
     "--disable-sync",
 )
+
+VIEWPORT = {"width": 1400, "height": 900}
 
 
 class NoBrowserError(Exception):
@@ -64,6 +66,18 @@ def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterato
 
 
 @contextmanager
+def _listening(page: Any, **listeners: Callable[[Any], None]) -> Iterator[None]:
+    """Listen to the page's events of these names while the block runs."""
+    for event, listener in listeners.items():
+        page.on(event, listener)
+    try:
+        yield
+    finally:
+        for event, listener in listeners.items():
+            page.remove_listener(event, listener)
+
+
+@contextmanager
 def closed_on_failure(page: Any) -> Iterator[None]:
     """Close a page after an error in its scripts or in a watched program, which ends any wait for it.
 
@@ -76,38 +90,58 @@ def closed_on_failure(page: Any) -> Iterator[None]:
             failures.append(failure)
             page.close()
 
-    page.on("pageerror", lambda error: close(f"the page has failed: {error.stack or error}"))
-    page.on("requestfinished", lambda _: close(waiting.failure()))
-    page.on("requestfailed", lambda _: close(waiting.failure()))
     try:
-        yield
+        with _listening(
+            page,
+            pageerror=lambda error: close(f"the page has failed: {error.stack or error}"),
+            requestfinished=lambda _: close(waiting.failure()),
+            requestfailed=lambda _: close(waiting.failure()),
+        ):
+            yield
     finally:
         assert not failures, failures[0]
 
 
-@contextmanager
-def opened(browser: Any, path: Path, query: str = "", init_script: str = "", **options: Any) -> Iterator[Any]:
-    """Open a local page offline, and assert afterwards that it logged nothing and requested no other URL.
+def new_tab(browser: Any, init_script: str = "", **options: Any) -> Any:
+    """Return an empty page in an offline context of its own.
 
-    *query* is appended to the URL, and *init_script* runs before the page's scripts. *options* are passed to
-    Playwright's `Browser.new_context`.
+    *init_script* runs before the scripts of each page that it loads. *options* are passed to Playwright's
+    `Browser.new_context`.
     """
-    options = {"viewport": {"width": 1400, "height": 900}, **options}
-    context = browser.new_context(offline=True, accept_downloads=True, **options)
+    context = browser.new_context(offline=True, accept_downloads=True, **{"viewport": VIEWPORT, **options})
     page = context.new_page()
     page.set_default_timeout(20_000)
     if init_script:
         page.add_init_script(init_script)
+    return page
+
+
+@contextmanager
+def loaded(page: Any, path: Path, query: str = "") -> Iterator[None]:
+    """Load a local page, and assert afterwards that it logged nothing and requested no other URL.
+
+    *query* is appended to the URL.
+    """
     problems: list[str] = []
-    page.on("console", lambda message: problems.append(f"{message.type}: {message.text}"))
+
+    def on_console(message: Any) -> None:
+        problems.append(f"{message.type}: {message.text}")
 
     def on_request(request: Any) -> None:
         if not request.url.startswith(("blob:", path.as_uri())):
             problems.append(request.url)
 
-    page.on("request", on_request)
-    with closing(context), closed_on_failure(page):
+    with _listening(page, console=on_console, request=on_request), closed_on_failure(page):
         page.goto(path.as_uri() + query)
         page.wait_for_function("!document.getElementById('paper') || 'ready' in document.documentElement.dataset")
-        yield page
+        yield
+        page.evaluate("0")  # Playwright delivers the page's events only during a call
     assert not problems, problems
+
+
+@contextmanager
+def opened(browser: Any, path: Path, query: str = "", init_script: str = "", **options: Any) -> Iterator[Any]:
+    """Load a local page in a new tab, and close that afterwards. See `new_tab` and `loaded`."""
+    page = new_tab(browser, init_script, **options)
+    with closing(page.context), loaded(page, path, query):
+        yield page

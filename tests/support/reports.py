@@ -1,11 +1,12 @@
 """Helpers for driving the HTML report in a browser."""
 
+from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from scripts.dev import browser
+from scripts.dev.browser import VIEWPORT, loaded, new_tab
 from scripts.dev.driver import ROOT, run
 from support.clicks import EVENT_CLOCK
 from support.older_browser import WITHOUT_NEWER_FUNCTIONS
@@ -17,10 +18,41 @@ LESSON_SCRIPT = ROOT / "tests" / "tools" / "report" / "sessions.txt"
 SIZES = {"laptop": (1280, 800), "monitor": (1920, 1080), "phone": (390, 844)}
 
 
+_idle_tabs: defaultdict[Any, list[Any]] = defaultdict(list)
+"""By browser. Loading a report in a used tab takes less than half the CPU time, since its process is running."""
+
+
 @contextmanager
-def opened(*arguments: Any, **options: Any) -> Iterator[Any]:
-    """Open a report as `browser.opened` does, in an older browser in which quick clicks are not double clicks."""
-    with browser.opened(*arguments, init_script=WITHOUT_NEWER_FUNCTIONS, **options) as page:
+def _tab(chromium: Any, viewport: dict[str, int] = VIEWPORT, **media: str) -> Iterator[Any]:
+    """Lend an empty tab. A report keeps its state in the URL alone, so it leaves nothing there for the next."""
+    idle = _idle_tabs[chromium]
+    page = idle.pop() if idle else new_tab(chromium, WITHOUT_NEWER_FUNCTIONS)
+    try:
+        page.set_viewport_size(viewport)
+        page.emulate_media(**{"media": "null", "color_scheme": "light", "reduced_motion": "no-preference", **media})
+        yield page
+        page.goto("about:blank")
+        page.mouse.move(-1, -1)  # or it would hover over the next report
+    except BaseException:
+        page.context.close()
+        raise
+    idle.append(page)
+
+
+@contextmanager
+def opened(browser: Any, path: Path, query: str = "", **options: Any) -> Iterator[Any]:
+    """Open a report in an older browser in which quick clicks are not double clicks.
+
+    *options* are `viewport`, `color_scheme` and `reduced_motion`. Chromium's tab is used again, so a test must not add
+    init scripts, routes or listeners to it.
+    """
+    with ExitStack() as stack:
+        if browser.browser_type.name == "chromium":
+            page = stack.enter_context(_tab(browser, **options))
+        else:
+            page = new_tab(browser, WITHOUT_NEWER_FUNCTIONS, **options)
+            stack.callback(page.context.close)
+        stack.enter_context(loaded(page, path, query))
         page.evaluate(f"() => {EVENT_CLOCK}")
         yield page
 
@@ -111,5 +143,6 @@ def toggle(page: Any, kind: str) -> None:
 
 def table(page: Any) -> list[list[str]]:
     """Return the text of the stores table, by row and cell."""
-    rows = page.locator("#table tr").all()
-    return [[cell.text_content() for cell in row.locator("th, td").all()] for row in rows]
+    cells = "rows => rows.map((row) => [...row.cells].map((cell) => cell.textContent))"
+    rows: list[list[str]] = page.locator("#table tr").evaluate_all(cells)
+    return rows
