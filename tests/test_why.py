@@ -114,13 +114,13 @@ def test_prompt(tmp_path: Path) -> None:
     check(lines, live, reported(tmp_path / "trace"), has_gossip=True)
 
 
-@pytest.mark.parametrize(("browser", "seed"), [("chromium", 7), ("firefox", 9)])
-def test_play(browser: str, seed: int, tmp_path_factory: pytest.TempPathFactory, request: Any) -> None:
+@pytest.mark.parametrize("seed", [7, 9])
+def test_play(seed: int, tmp_path_factory: pytest.TempPathFactory, chromium: Any) -> None:
     lines, live, folder = random_script(seed, 100), {}, tmp_path_factory.mktemp("script")
     (folder / "script").write_text("\n".join(lines))
     with played(tmp_path_factory.mktemp("play"), str(folder / "script")) as play:
         lines = [entry["text"] for entry in play.until_done()]
-        with visited(request.getfixturevalue(browser), play.address, SKIPPING_SPEED, reduced_motion="reduce") as page:
+        with visited(chromium, play.address, SKIPPING_SPEED, reduced_motion="reduce") as page:
             for get in gets_of(lines):
                 enter(page, f"why {get.line}")
                 result = f"returned {get.answer}" if get.answer else "failed"

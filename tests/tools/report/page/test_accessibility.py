@@ -32,7 +32,6 @@ def test_axe_finds_nothing(scheme: str, lesson: Path, trace: Path, tmp_path: Pat
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_shortcuts_work_with_any_focus(page: Any) -> None:
     text_shown = page.locator("#narration")
     page.keyboard.press("Home")

@@ -299,16 +299,24 @@ def test_zoom_has_limits(axis: str, busy: Any) -> None:
     use(busy, f"[data-axis={axis}]")
     use(busy, "#fit")
     height, total = busy.evaluate("[layout.height, layout.marks.length]")
-    zoom_out = "times => { for (let i = 0; i < times; i++) document.getElementById('out').click(); }"
-    busy.evaluate(zoom_out, 3)
-    assert busy.evaluate("layout.height") == pytest.approx(height)
-    assert busy.evaluate(shown) == total
-    zoom_in = f"Array.from({{length: 30}}, () => (document.getElementById('in').click(), {shown}))"
-    assert min(busy.evaluate(zoom_in)) > 0
-    assert busy.evaluate("layout.height") < 8e6 * 1.01
+
+    def zoom_to_limit(button: str) -> list[int]:
+        """Click until the height stays the same, and return the number of visible marks after each click."""
+        click = f"document.getElementById('{button}').click(), [layout.height, {shown}]"
+        before, visible = busy.evaluate("layout.height"), []
+        for _ in range(30):
+            after, marks = busy.evaluate(click)
+            visible.append(marks)
+            if after == pytest.approx(before):
+                return visible
+            before = after
+        pytest.fail(f"zooming {button} has no limit")
+
+    assert zoom_to_limit("out") == [total]
+    assert min(zoom_to_limit("in")) > 0
+    assert height < busy.evaluate("layout.height") < 8e6 * 1.01
     assert busy.locator(".mark").count() > 0
-    # zoom all the way out again
-    busy.evaluate(zoom_out, 33)
+    zoom_to_limit("out")
     assert busy.evaluate("layout.height") == pytest.approx(height)
 
 

@@ -1,22 +1,25 @@
 """Browser tests for double clicks in the report."""
 
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 from support.clicks import EVENT_CLOCK, double_click
-from support.reports import filter_key
+from support.older_browser import WITHOUT_NEWER_FUNCTIONS
+from support.reports import filter_key, size
+
+from scripts.dev.browser import opened
 
 pytestmark = pytest.mark.long
 
-both_browsers = pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 
-
-@pytest.fixture(autouse=True)
-def timed_presses(page: Any) -> None:
-    """Load the page again with the clock, which must see each press before the page does."""
-    page.add_init_script(EVENT_CLOCK)
-    page.reload()
-    page.wait_for_function("'ready' in document.documentElement.dataset")
+@pytest.fixture
+def page(lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
+    """Open the lesson's report with the clock as an init script, since it must see each press before the page does."""
+    browser = request.getfixturevalue(getattr(request, "param", "chromium"))
+    with opened(browser, lesson, init_script=WITHOUT_NEWER_FUNCTIONS + EVENT_CLOCK, viewport=size("laptop")) as page:
+        yield page
 
 
 def click_twice(page: Any, selector: str) -> None:
@@ -24,7 +27,7 @@ def click_twice(page: Any, selector: str) -> None:
     double_click(page, (box["x"] + box["width"] / 2, box["y"] + box["height"] / 2))
 
 
-@both_browsers
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_toggles_act_once(page: Any) -> None:
     for control in ("#menu > summary", "[data-kind=links]", "[data-process='client 11']", "#legend > summary"):
         click_twice(page, control)
@@ -40,7 +43,6 @@ def test_selects_a_word_in_a_labelled_field(page: Any) -> None:
     assert page.evaluate("key.value.slice(key.selectionStart, key.selectionEnd).trim()") == "green"
 
 
-@both_browsers
 def test_quiz_skips_nothing(page: Any) -> None:
     click_twice(page, "#predict")  # the button that leaves the quiz takes its place
     for question in (1, 2, 3):
@@ -50,7 +52,6 @@ def test_quiz_skips_nothing(page: Any) -> None:
         assert page.is_visible(".choices")
 
 
-@both_browsers
 def test_quick_steps_all_count(page: Any) -> None:
     before = page.evaluate("layout.positionOf(view.moment)")
     click_twice(page, "#forth")

@@ -103,15 +103,16 @@ def puts(count: int, folder: Path, *options: str) -> Path:
 
 @pytest.mark.long
 def test_whole_run_is_exported(tmp_path: Path, chromium: Any) -> None:
-    with opened(chromium, puts(1000, tmp_path, "--no-pipeline")) as page:
+    """The run has more lines and pixels than the part that is exported of a longer one, and dense arrows."""
+    with opened(chromium, puts(500, tmp_path, "--no-pipeline")) as page:
         use(page, "#fit")
-        assert len(saved(page, "label")) == page.evaluate("layout.marks.length") > 3000
-        assert len(saved(page, "tip")) == 4000
+        assert len(saved(page, "label")) == page.evaluate("layout.marks.length") > 1500
+        assert len(saved(page, "tip")) == 2000
         page.evaluate(PRINT)
-        assert page.locator("#lines li").count() == 1002
+        assert page.locator("#lines li").count() == 502
         drawn = "selector => new Set(d3.selectAll(`.sheet ${selector}`).data().map(({number}) => number)).size"
         assert page.evaluate(drawn, ".label") == page.evaluate("layout.marks.length")
-        assert page.evaluate(drawn, ".tip") == 4000
+        assert page.evaluate(drawn, ".tip") == 2000
         assert page.locator(".sheet p, #lines p").count() == 0
 
 

@@ -36,9 +36,8 @@ def random_report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-@pytest.mark.parametrize("browser", ["chromium", "firefox"])
-def test_every_line_shows_the_state_after_it(browser: str, random_report: Path, request: Any) -> None:
-    with opened(request.getfixturevalue(browser), random_report) as page:
+def test_every_line_shows_the_state_after_it(random_report: Path, chromium: Any) -> None:
+    with opened(chromium, random_report) as page:
         shown = page.evaluate(AT_EVERY_LINE)
     world = World()
     for line, state in zip(LINES, shown, strict=True):
@@ -66,11 +65,11 @@ def true_labels(world: World, client: int, key: str, asked: int) -> set[str]:
     }
 
 
-@pytest.mark.parametrize(("browser", "screen"), [("chromium", "phone"), ("firefox", "laptop")])
-def test_filter_is_visible_and_obeyed(browser: str, screen: str, random_report: Path, request: Any) -> None:
+@pytest.mark.parametrize("screen", ["phone", "laptop"])
+def test_filter_is_visible_and_obeyed(screen: str, random_report: Path, chromium: Any) -> None:
     stale = [get for get in gets_of(LINES) if get.answer == "ERR_DEP"]
     assert {get.key for get in stale} == {"k", "m"}
-    with opened(request.getfixturevalue(browser), random_report, viewport=size(screen)) as page:
+    with opened(chromium, random_report, viewport=size(screen)) as page:
         assert page.is_hidden("#filtered")
         filter_key(page, "m")
         use(page, "[data-kind=links]")

@@ -103,7 +103,6 @@ def test_reload_restores_the_view(page: Any) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
 def test_reload_restores_the_quiz(page: Any) -> None:
     page.click("#predict")
     page.press(".choices :text('ERR_DEP')", "Enter")

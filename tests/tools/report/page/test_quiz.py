@@ -165,8 +165,8 @@ def test_stores_in_a_batch(tmp_path: Path, chromium: Any) -> None:
 
 def comments(page: Any) -> str:
     """Return the comments in the script panel, tooltips included."""
-    lines = page.locator("#lines .line:has(.comment)").all()
-    return " ".join(" ".join(f"{line.inner_text()} {line.get_attribute('title')}".split()) for line in lines)
+    texts = "lines => lines.flatMap(({innerText, title}) => [innerText, title])"
+    return " ".join(" ".join(page.locator("#lines .line:has(.comment)").evaluate_all(texts)).split())
 
 
 @pytest.mark.long
