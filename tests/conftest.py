@@ -100,6 +100,14 @@ def socket_folder() -> Iterator[Path]:
         yield Path(folder)
 
 
+@pytest.fixture
+def public_folder() -> Iterator[Path]:
+    """Provide a folder that other users can read. They can't reach `tmp_path`."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        Path(folder).chmod(0o755)
+        yield Path(folder)
+
+
 LONGEST = (
     "tests/install/test_minimal.py::test_quick_suite",
     "tests/tools/grading/running/test_ports.py::test_unknown_port_is_waited_for",

@@ -1,11 +1,9 @@
 """`daadkvs assignment`: the suite catches typical bugs, and gives every correct design full marks."""
 
-import json
 import os
 import re
 import subprocess
 import sys
-import zipfile
 from collections.abc import Iterable, Sequence
 from itertools import pairwise, product
 from pathlib import Path
@@ -14,6 +12,7 @@ import pytest
 from submissions import variants
 from support.cases import run_variant
 from support.grades import CORRECT, SCRIPT, grade, hand_in, marks
+from support.gradescope import gradescope
 
 from base.formats.commands import Command
 from scripts.assignment import main
@@ -231,24 +230,16 @@ def test_daadkvs_gets_full_marks(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
-    assignment(tmp_path, "--hidden", "2", "--seed", "0")
-    for test in tmp_path.glob("private-tests/[0-9]*"):
+def test_autograder_checks_the_guarantees(public_folder: Path) -> None:
+    assignment(public_folder, "--hidden", "2", "--seed", "0")
+    private = public_folder / "private-tests"
+    for test in private.glob("[0-9]*"):
         if test.stem not in ("01-put-and-get", "12-concurrent-writes"):
             test.unlink()
-    cases = read_suite(tmp_path / "private-tests").cases
-    done = grade(
-        tmp_path / "private-tests", "--total-time", "20", "-o", tmp_path / "upload.zip", script="autograder.py"
-    )
-    assert (done.returncode, done.stderr) == (0, "")
-    with zipfile.ZipFile(tmp_path / "upload.zip") as archive:
-        archive.extractall(tmp_path / "source")
-    (tmp_path / "source" / "interpreter").write_text(sys.executable)  # as setup.sh does
+    cases = read_suite(private).cases
     master = "from variants import *\nmain(NoTieBreak())\n"
-    hand_in(tmp_path / "submission", {"master.py": master, "variants.py": Path(variants.__file__).read_text()})
-    variables = {**os.environ, "AUTOGRADER_ROOT": str(tmp_path)}
-    subprocess.run(["sh", tmp_path / "source" / "run_autograder"], env=variables, check=True, timeout=LIMIT_SECONDS)
-    tests = json.loads((tmp_path / "results" / "results.json").read_text())["tests"]
+    files = {"master.py": master, "variants.py": Path(variants.__file__).read_text()}
+    tests = gradescope(private, hand_in(public_folder / "ann", files), "--total-time", "20")["tests"]
     assert sum(test["score"] for test in tests) == score(variants.NoTieBreak, cases)
     assert [test["name"] for test in tests if test["visibility"] == "after_published"] == ["hidden-1", "hidden-2"]
     assert any(test["output"].startswith("Eventual Consistency violated") for test in tests)

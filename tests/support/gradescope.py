@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import stat
 import subprocess
 import zipfile
 from importlib.util import cache_from_source
@@ -19,7 +20,11 @@ from tools.grading.intake.interpreters import base_python
 def start(
     tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT, warning: str = ""
 ) -> subprocess.Popen[bytes]:
-    """Pack the autograder, install it in Gradescope's folder layout, and start it."""
+    """Pack the autograder, install it in Gradescope's folder layout beside *tests*, and start it.
+
+    As root, it runs submissions as `student`, if Docker's imitation or this machine has that user.
+    """
+    assert all(folder.stat().st_mode & stat.S_IXOTH for folder in tests.parents), "use the fixture `public_folder`"
     wrapper = like_docker(tests.parent) if in_docker else []
     root, archive = tests.parent / "autograder", tests.parent / "autograder.zip"
     done = grade(tests, "-o", archive, *options, script="autograder.py")

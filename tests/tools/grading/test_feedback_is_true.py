@@ -10,7 +10,6 @@ import py_compile
 import re
 import shutil
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice, product
@@ -336,13 +335,10 @@ def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...], check
 
 @pytest.mark.long
 @pytest.mark.parametrize(("bugs", "check"), [("ExitsTooEarly", "guarantees"), ("OneHop+SilentErrors", "outputs")])
-def test_autograder(bugs: str, check: str) -> None:
-    with tempfile.TemporaryDirectory(dir="/tmp") as name:  # Another user can't reach pytest's folder.
-        folder = Path(name)
-        folder.chmod(0o755)
-        suite = write_suite(folder, ["08", "19"], check)
-        results = gradescope(suite, write_program(folder, bugs))
-        assert_none(faults_of(bugs, suite, {"Gradescope": read_gradescope(results)}))
+def test_autograder(bugs: str, check: str, public_folder: Path) -> None:
+    suite = write_suite(public_folder, ["08", "19"], check)
+    results = gradescope(suite, write_program(public_folder, bugs))
+    assert_none(faults_of(bugs, suite, {"Gradescope": read_gradescope(results)}))
 
 
 @pytest.mark.long

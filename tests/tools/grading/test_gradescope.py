@@ -6,9 +6,7 @@ As on Gradescope, it runs with Docker's default capabilities, and submissions ru
 import shutil
 import subprocess
 import sys
-import tempfile
 import zipfile
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -37,11 +35,8 @@ from tools.grading.running.program import Limits
 
 
 @pytest.fixture
-def tmp_path() -> Iterator[Path]:
-    """Replace pytest's folder, which another user can't reach."""
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
-        Path(folder).chmod(0o755)
-        yield Path(folder)
+def tmp_path(public_folder: Path) -> Path:
+    return public_folder
 
 
 @pytest.fixture
@@ -135,7 +130,8 @@ def test_python_program_can_start_itself(tests: Path, tmp_path: Path, executable
 @pytest.mark.long
 def test_wrapper_can_import_the_packages_of_the_chosen_interpreter(tests: Path, tmp_path: Path) -> None:
     root = tmp_path / "autograder"
-    hand_in(root / "submission", {"master": f"#!/bin/sh\n{base_python()} -c 'import rpyc' && echo a:b\n"})
+    python = Path(base_python()).resolve()  # a user `student` may be unable to follow pyenv's links
+    hand_in(root / "submission", {"master": f"#!/bin/sh\n{python} -c 'import rpyc' && echo a:b\n"})
     grade(tests, "-o", tmp_path / "packed.zip", script="autograder.py")
     shutil.unpack_archive(tmp_path / "packed.zip", root / "source")
     hand_in(root / "source", {"interpreter": sys.executable})

@@ -39,9 +39,9 @@ def suite(folder: Path, build: str) -> Path:
 
 
 @pytest.mark.parametrize(("program", "has_modes"), [*((name, False) for name in PROGRAMS), ("crlf", True)])
-def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path: Path) -> None:
+def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path: Path, public_folder: Path) -> None:
     build, files = PROGRAMS[program]
-    tests = suite(tmp_path, build)
+    tests = suite(public_folder, build)
 
     def folder(name: str, prefix: str = "", metadata: str = "") -> Path:
         extra = {metadata + file: APPLE_DOUBLE for file in files if metadata}
@@ -64,7 +64,7 @@ def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path
         folder("moodle", "Jo Doe_3_assignsubmission_file_/"),
     ]
     found = scores(tests, "--submissions", *routes)
-    found["gradescope"] = sum(test["score"] for test in gradescope(tests, finder, in_docker=False)["tests"])
+    found["gradescope"] = sum(test["score"] for test in gradescope(tests, finder)["tests"])
     assert [*found.values()] == [1] * (len(routes) + 1), found
     assert {os.access(tmp_path / "folder" / file, os.X_OK) for file in files} == {has_modes}
 
