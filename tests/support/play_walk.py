@@ -75,13 +75,47 @@ def topology(lines: Sequence[str]) -> tuple[set[str], set[frozenset[str]]]:
     return running, links
 
 
-class PlayWalk:
+class WatchedPage:
+    """A page whose requests are counted, so that a test can wait for the end of any action."""
+
+    def __init__(self, page: Any, play: PlayProcess) -> None:
+        self.page, self.play = page, play
+        page.add_init_script(WATCH_REQUESTS)
+        page.reload()
+
+    def settle(self) -> Script:
+        """Wait until the page has sent its requests and drawn their results, and return the script."""
+
+        def is_quiet() -> bool:
+            revision = self.play.post("news", seen=0)["revision"]
+            self.count_released()
+            self.page.wait_for_function("revision => !traffic.pending && traffic.seen >= revision", arg=revision)
+            return self.play.post("news", seen=revision)["revision"] == revision
+
+        wait_until(is_quiet, "the end of the page's requests")
+        wait_for_frame(self.page)
+        lines = [HEADER if line.startswith(HEADER) else line for line in self.play.lines()]
+        count = self.count_released()
+        return Script(lines[:count], lines[count:])
+
+    def count_released(self) -> int:
+        """Wait until the cluster is idle or has reached the slow put, and count the lines that are not waiting."""
+        while True:
+            update = self.play.post("news", seen=0)
+            released = [entry for entry in update["entries"].values() if entry["state"] != WAITING]
+            pending = [entry["text"] for entry in released if entry["state"] != DONE]
+            assert not any(one["text"] == SLOW_PUT and one["state"] == DONE for one in released), "the page has waited"
+            if not pending or self.play.is_running(SLOW_PUT):
+                return len(released)
+            self.play.post("news", seen=update["revision"], wait=True)
+
+
+class PlayWalk(WatchedPage):
     """An action that may change the script sets `script` to what it expects. All others must leave it alone."""
 
     def __init__(self, page: Any, play: PlayProcess, seed: int, folder: Path) -> None:
-        self.page, self.play, self.rng, self.folder = page, play, random.Random(seed), folder
-        page.add_init_script(WATCH_REQUESTS)
-        self.reload()
+        super().__init__(page, play)
+        self.rng, self.folder = random.Random(seed), folder
         self.script = self.settle()
         self.is_lesson = bool(self.script.waiting)
         self.has_branched = False
@@ -114,32 +148,6 @@ class PlayWalk:
         self.script, self.undone, self.has_branched = script, [], is_branch
 
     # -- observing and pointing ------------------------------------------------------------------------------
-
-    def settle(self) -> Script:
-        """Wait until the page has sent its requests and drawn their results, and return the script."""
-
-        def is_quiet() -> bool:
-            revision = self.play.post("news", seen=0)["revision"]
-            self.count_released()
-            self.page.wait_for_function("revision => !traffic.pending && traffic.seen >= revision", arg=revision)
-            return self.play.post("news", seen=revision)["revision"] == revision
-
-        wait_until(is_quiet, "the end of the page's requests")
-        wait_for_frame(self.page)
-        lines = [HEADER if line.startswith(HEADER) else line for line in self.play.lines()]
-        count = self.count_released()
-        return Script(lines[:count], lines[count:])
-
-    def count_released(self) -> int:
-        """Wait until the cluster is idle or has reached the slow put, and count the lines that are not waiting."""
-        while True:
-            update = self.play.post("news", seen=0)
-            released = [entry for entry in update["entries"].values() if entry["state"] != WAITING]
-            pending = [entry["text"] for entry in released if entry["state"] != DONE]
-            assert not any(one["text"] == SLOW_PUT and one["state"] == DONE for one in released), "the page has waited"
-            if not pending or self.play.is_running(SLOW_PUT):
-                return len(released)
-            self.play.post("news", seen=update["revision"], wait=True)
 
     def lesson_page(self) -> list[str] | None:
         """Return the text of a lesson's page, unless the picture has yet to reach the present."""
