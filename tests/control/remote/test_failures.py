@@ -43,6 +43,7 @@ stabilize
 
 DEFAULT_TESTS = {
     "ssh": (
+        "master_killed",
         "master_killed_during_start",
         "master_killed_with_host_disconnected",
         "ssh_session_killed",
@@ -66,6 +67,8 @@ DEFAULT_TESTS = {
         "master_killed_during_start",
         "worker_killed",
         "agent_frozen",
+        "large_request_after_loss",
+        "large_answer_after_loss",
     ),
 }
 """The tests that run without --hosts, by backend. Each runs with its first parameters only."""
