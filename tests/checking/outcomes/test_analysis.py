@@ -147,6 +147,23 @@ def test_brute_force_with_a_crash(pytestconfig: pytest.Config, monkeypatch: pyte
     assert several > count // 4
 
 
+CRITICAL = {
+    "stabilize": "stabilize\nget 6 k\n",
+    "source of gossip": "gossip 0 1\nget 6 k\n",
+    "target of gossip": "gossip 0 1\njoinServer 1\nget 6 k\nget 5 k\n",
+    "printStore": "printStore 0\n",
+    "put": "put 5 k w\njoinServer 0\nget 5 k\n",
+    "second server of a get": "put 6 j w\nbreakConnection 6 1\njoinClient 6 0\njoinClient 6 1\nget 6 j\nget 6 j\n",
+}
+"""Each has an output that needs a crash just before that command. Few random scripts do."""
+
+
+@pytest.mark.parametrize("name", CRITICAL)
+def test_crash_just_before_a_command(name: str) -> None:
+    script = f"{PAIR}put 5 k v\nget 5 k\n{CRITICAL[name]}"
+    assert outcomes(script.encode(), deaths=1).stdouts == every_output(script, deaths=1)
+
+
 @pytest.mark.parametrize("limit", [1, 1000])
 def test_answers_of_lines_include_crashes(limit: int) -> None:
     """Complete answers are those of all outputs. Incomplete ones include those of the listed outputs."""
