@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from support.batches import PADDING
 from support.checkouts import make, needs_venv
+from support.local_ssh import path_with_local_ssh
 from support.sources import copy_sources, edit, refresh_checksums
 
 from base.diagnostics.tracing import count_batches
@@ -172,6 +173,11 @@ with daadkvs.Run() as run:
 def test_many(edited: Path) -> None:
     python(edited, "scripts/many.py", "--output=out", "script.txt")
     assert [(edited / "out" / name).read_text() for name in ("script.out", "script.err")] == [EDITED_OUTPUT, NOTICE]
+
+
+def test_hosts(edited: Path, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
+    monkeypatch.setenv("PATH", path_with_local_ssh(tmp_path_factory.mktemp("ssh")))
+    assert python(edited, "master.py", "--hosts=127.0.0.1", "script.txt") == (EDITED_OUTPUT, NOTICE)
 
 
 def test_override(edited: Path, monkeypatch: pytest.MonkeyPatch) -> None:
