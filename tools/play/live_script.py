@@ -97,7 +97,7 @@ class LiveScript:
                 "outline": outline,
                 "gossip": queue.gossip is GossipMode.ON,
                 "interval": 1000 * self._gossip_interval,
-                "header": self._header if saved_script.needs_header(queue.entries) else "",
+                "header": saved_script.header_for(queue.entries, self._header),
                 "lesson_file": saved_script.unchecked(queue.entries, lesson, self._header) if lesson.lines else None,
                 "count": len(queue.entries),
                 "entries": {index: {**entry} for index, entry in enumerate(queue.entries) if entry["revision"] > seen},

@@ -50,24 +50,27 @@ def compose(entries: Sequence[Entry], lesson: LessonVersion, header: str, execut
             continue
         differs = result and not line.is_pull and output_of(result) != output_of(line.entry)
         lines.append(line._replace(difference=_describe_both(line.entry, result)) if differs else line)
-    text, differences = _write(lines, lesson, header if needs_header(entries) else "")
+    text, differences = _write(lines, lesson, header_for(entries, header))
     return {"text": text, "differences": differences, "failure": failure, "unfinished": _first_unfinished(entries)}
 
 
 def unchecked(entries: Sequence[Entry], lesson: LessonVersion, header: str) -> str:
     """Return the file without running it."""
-    text, _ = _write(_with_pulls(entries), lesson, header if needs_header(entries) else "")
+    text, _ = _write(_with_pulls(entries), lesson, header_for(entries, header))
     return text
 
 
-def needs_header(entries: Sequence[Entry]) -> bool:
-    """Return whether the file must say to run it without gossip, and doesn't yet.
+def header_for(entries: Sequence[Entry], header: str) -> str:
+    """Return *header* if the file must say to run it without gossip and doesn't yet, or else "".
 
     That is so if gossip has run on the page, or would run in the file: the master starts it when a link is shaped.
     """
     if not entries or entries[0]["plain"].startswith(HEADER):
-        return False
-    return any(has_run_with_gossip(one["memory"]) or one["plain"].startswith("shapeConnection ") for one in entries)
+        return ""
+    is_needed = any(
+        has_run_with_gossip(one["memory"]) or one["plain"].startswith("shapeConnection ") for one in entries
+    )
+    return header if is_needed else ""
 
 
 def _write(lines: Sequence[_FileLine], lesson: LessonVersion, header: str) -> tuple[str, list[SavedDifference]]:
