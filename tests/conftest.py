@@ -20,7 +20,7 @@ from base import environment
 if missing := [name for name in environment.PACKAGES if name not in environment.OPTIONAL and not find_spec(name)]:
     sys.exit(f"error: the tests need {', '.join(missing)}; run `make test`, or `pip install -r requirements.txt`")
 
-pytest.register_assert_rewrite("support.command_pairs", "support.play_walk")
+pytest.register_assert_rewrite("support.command_pairs", "support.play_walk", "support.watched_page")
 
 from support import forking, missing_packages, smoke_test, stderr_report
 from support.browser import chromium, downloads, firefox, playwright

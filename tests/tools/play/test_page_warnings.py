@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 import pytest
 from support.play_page import choose_file, edit, enter, shown, texts
-from support.play_walk import WatchedPage
 from support.playing import PlayProcess
+from support.watched_page import WatchedPage
 
 pytestmark = pytest.mark.long
 
