@@ -160,6 +160,13 @@ def choose_file(page: Any, path: Path) -> None:
     chooser.value.set_files(path)
 
 
+def open_path(page: Any, path: Path) -> None:
+    """Open a file with the Open button, and wait until its dialog has closed."""
+    page.click("#open")
+    choose_file(page, path)
+    page.locator("dialog").wait_for(state="hidden")
+
+
 def press(page: Any, key: str, label: str) -> None:
     """Press a key in a lesson, and wait until nothing moves and the main button's label matches the pattern *label*."""
     page.keyboard.press(key)

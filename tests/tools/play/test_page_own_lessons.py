@@ -9,11 +9,11 @@ from support.play_page import (
     IS_IN_VIEW,
     LECTURE,
     PHONE,
-    choose_file,
     edit,
     enter,
     expect,
     open_lesson,
+    open_path,
     run_step,
     shown,
     texts,
@@ -43,9 +43,7 @@ printStore 0
 
 def open_file(page: Any, play: PlayProcess, path: Path, data: bytes) -> None:
     path.write_bytes(data)
-    page.click("#open")
-    choose_file(page, path)
-    page.locator("dialog").wait_for(state="hidden")
+    open_path(page, path)
     shown(page, len(play.until_done()))
 
 

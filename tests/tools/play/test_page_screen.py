@@ -11,11 +11,11 @@ from support.play_page import (
     PHONE,
     OpenPage,
     centre,
-    choose_file,
     edit,
     enter,
     expect,
     open_lesson,
+    open_path,
     press,
     run_step,
     shown,
@@ -33,9 +33,7 @@ LESSON_PAGE = "#topic, #context, #sentence, #go-on, #keys [aria-checked=true]"
 
 def open_script(page: Any, folder: Path, lines: list[str]) -> None:
     (folder / "script.txt").write_text("\n".join(lines))
-    page.click("#open")
-    choose_file(page, folder / "script.txt")
-    page.locator("dialog").wait_for(state="hidden")
+    open_path(page, folder / "script.txt")
 
 
 def line_on_the_screen(page: Any) -> int:

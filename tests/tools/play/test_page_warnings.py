@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-from support.play_page import choose_file, edit, enter, shown, texts
+from support.play_page import edit, enter, open_path, shown, texts
 from support.playing import PlayProcess
 from support.watched_page import WatchedPage
 
@@ -57,7 +57,7 @@ class Reader(WatchedPage):
         super().__init__(page, play)
         self.rng, self.file, self.numbers = Random(seed), file, count()
         file.write_text(LESSON)
-        self.open()
+        open_path(page, file)
         self.first = self.read_lesson()
         self.earlier: list[dict[str, Answer]] = []
         self.used = set()
@@ -139,12 +139,7 @@ class Reader(WatchedPage):
             self.page.click("#save")
         download.value.save_as(self.file)
         self.settle()
-        self.open()
-
-    def open(self) -> None:
-        self.page.click("#open")
-        choose_file(self.page, self.file)
-        self.page.locator("dialog").wait_for(state="hidden")
+        open_path(self.page, self.file)
 
     def undo(self) -> None:
         self.page.click("#undo")
