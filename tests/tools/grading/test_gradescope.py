@@ -36,6 +36,7 @@ from tools.grading.running.program import Limits
 
 @pytest.fixture
 def tmp_path(public_folder: Path) -> Path:
+    """Replace pytest's folder, which the user `student` can't reach."""
     return public_folder
 
 
