@@ -280,8 +280,16 @@ def test_abort_ends_the_waits_of_other_servers() -> None:
 
 
 def test_client_with_many_slow_stays_is_not_killed(tmp_path: Path) -> None:
-    """Each server answers well within the timeout, but all stays together take longer than a client may."""
-    script = tmp_path / "script"
+    """Each server answers well within the timeout, but all stays together take longer than a client may.
+
+    So the client must abort each batch after its first stay. That is asserted too, since a client that goes on is not
+    always killed: the master's timeout stands still while the master is stalled.
+    """
+    script, history, stays = tmp_path / "script", tmp_path / "history", tmp_path / "stays"
     script.write_text(PADDING + START + "".join(line for line in tour(12).splitlines(True) if " 10 " in line))
-    result = run_with_fault(script, "True", "time.sleep(0.3)", "--timeout=1")
+    record_and_sleep = f"with open({str(stays)!r}, 'a') as file: print(args[0], file=file); time.sleep(0.3)"
+    result = run_with_fault(script, "True", record_and_sleep, "--timeout=1", f"--history={history}")
+    batch_ids = stays.read_text().split()
+    assert len(batch_ids) == len(set(batch_ids))
+    assert spanned_changes(history)
     assert result == run(script.read_text(), "--no-pipeline")

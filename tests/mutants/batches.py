@@ -374,6 +374,6 @@ MUTANTS = [
         "node/batches/sender.py",
         " or time.monotonic() > last_start",
         "",
-        fails(SPANNING + "test_client_with_many_slow_stays_is_not_killed", "assert result == run("),
+        fails(SPANNING + "test_client_with_many_slow_stays_is_not_killed", "assert len(batch_ids) == "),
     ),
 ]
