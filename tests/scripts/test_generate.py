@@ -128,6 +128,27 @@ def test_script_has_faults(words: str) -> None:
     assert f"\n{words}" in generate("--operations", "600", *FAULTS).stdout
 
 
+@pytest.mark.parametrize("seed", "0123")
+def test_script_ends_with_a_healed_cluster(seed: str) -> None:
+    options = ("--servers", "4", "--operations", "60", "--partition-every", "5", "--kill-every", "9", "--seed", seed)
+    lines = generate(*options).stdout.splitlines()
+    running: set[str] = set()
+    cut: set[frozenset[str]] = set()
+    for line in lines[:-5]:
+        match line.split():
+            case "joinServer", server:
+                running.add(server)
+                cut = {link for link in cut if server not in link}
+            case "killServer", server:
+                running.remove(server)
+            case "breakConnection", *ends:
+                cut.add(frozenset(ends))
+            case "createConnection", *ends:
+                cut.discard(frozenset(ends))
+    assert (running, cut) == (set("0123"), set())
+    assert (lines[-5], sorted(lines[-4:])) == ("stabilize", [f"printStore {server}" for server in range(4)])
+
+
 @pytest.mark.parametrize(
     "options",
     [
