@@ -111,7 +111,11 @@ def test_stalled_reader(scripts: list[Path]) -> None:
 
 
 def test_script_larger_than_a_pipe(tmp_path: Path) -> None:
-    """The writer is starved of CPU, and the first answers block until gossip would be overdue."""
+    """The first answers block until gossip would be overdue.
+
+    The writer is not starved, since one that gets no CPU for `PAUSE_SECONDS` has paused. test_gossip_hold.py tests a
+    writer that is late by less.
+    """
     value = "v" * 1000
     script = tmp_path / "script"
     script.write_text(
@@ -120,10 +124,8 @@ def test_script_larger_than_a_pipe(tmp_path: Path) -> None:
         + "".join(f"put 11 key{number} {value}\n" for number in range(500))
         + "get 11 a\n"
     )
-    starved = ["taskset", "-c", str(last_core()), "nice", "-n", "19"]
     with (
-        busy_loops(1, seconds=8),
-        subprocess.Popen([*starved, "cat", script], stdout=subprocess.PIPE) as writer,
+        subprocess.Popen(["cat", script], stdout=subprocess.PIPE) as writer,
         subprocess.Popen(command(), stdin=writer.stdout, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as master,
     ):
         assert master.stdout is not None
