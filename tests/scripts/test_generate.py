@@ -8,6 +8,7 @@ import sys
 import tempfile
 from collections import Counter
 from functools import cache
+from itertools import combinations
 from pathlib import Path
 from random import Random
 
@@ -15,6 +16,7 @@ import pytest
 from support import forking
 from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
+from support.topology import topology
 
 from checking.history.verdict import check
 from scripts.dev.driver import ROOT, run
@@ -132,20 +134,9 @@ def test_script_has_faults(words: str) -> None:
 def test_script_ends_with_a_healed_cluster(seed: str) -> None:
     options = ("--servers", "4", "--operations", "60", "--partition-every", "5", "--kill-every", "9", "--seed", seed)
     lines = generate(*options).stdout.splitlines()
-    running: set[str] = set()
-    cut: set[frozenset[str]] = set()
-    for line in lines[:-5]:
-        match line.split():
-            case "joinServer", server:
-                running.add(server)
-                cut = {link for link in cut if server not in link}
-            case "killServer", server:
-                running.remove(server)
-            case "breakConnection", *ends:
-                cut.add(frozenset(ends))
-            case "createConnection", *ends:
-                cut.discard(frozenset(ends))
-    assert (running, cut) == (set("0123"), set())
+    running, links = topology(lines[:-5])
+    assert running == set("0123")
+    assert links >= {*map(frozenset, combinations(running, 2))}
     assert (lines[-5], sorted(lines[-4:])) == ("stabilize", [f"printStore {server}" for server in range(4)])
 
 

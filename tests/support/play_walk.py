@@ -6,13 +6,14 @@ page's own state. Most actions don't wait for the animation of earlier ones, and
 
 import random
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from support.pages import wait_for_frame
 from support.play_page import BRANCH_UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
 from support.playing import PlayProcess
+from support.topology import topology
 from support.watched_page import SLOW_PUT, Script, WatchedPage
 from tools.play.lessons import HEADER, NOTE
 
@@ -25,27 +26,6 @@ WATCH_CAPTION = """() => {
     window.watcher = new MutationObserver(() => captions.push([playing.textContent, topic.textContent]));
     for (const node of [playing, topic]) watcher.observe(node, { childList: true });
 }"""
-
-
-def topology(lines: Sequence[str]) -> tuple[set[str], set[frozenset[str]]]:
-    """Return the running servers and all links after some commands."""
-    running, clients, links = set(), set(), set()
-    for line in lines:
-        match line.split():
-            case ["joinServer", server] if server not in running:
-                links |= {frozenset((server, other)) for other in running}
-                running.add(server)
-            case ["killServer", server]:
-                running.discard(server)
-                links = {link for link in links if server not in link or link & clients}
-            case ["joinClient", client, server] if server in running:
-                clients.add(client)
-                links.add(frozenset((client, server)))
-            case ["createConnection", *ends] if {*ends} <= running | clients:
-                links.add(frozenset(ends))
-            case ["breakConnection", *ends]:
-                links.discard(frozenset(ends))
-    return running, links
 
 
 class PlayWalk(WatchedPage):
