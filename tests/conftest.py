@@ -178,7 +178,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     if not config.option.all:
-        terminalreporter.write_line("These are the quick tests; --all adds the long ones, which take 35 to 60 minutes.")
+        terminalreporter.write_line("These are the quick tests; --all adds the long ones, which take 35 to 65 minutes.")
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPair | None:
