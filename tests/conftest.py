@@ -156,10 +156,10 @@ class FailOnSkip:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Include long tests if tests were selected by keyword or by a path within tests/, and register the plugins."""
+    """Include long tests with --search, or in a selection by keyword or by a path in tests/. Register the plugins."""
     forking.servers.environment = dict(os.environ)
     paths = {(config.invocation_params.dir / argument).resolve() for argument in config.args}
-    if paths.isdisjoint({TESTS, TESTS.parent}) or config.option.keyword:
+    if paths.isdisjoint({TESTS, TESTS.parent}) or config.option.keyword or config.option.search:
         config.option.all = True
     elif not any(map(config.getoption, PARTIAL_RUNS)) and not hasattr(config, "workerinput"):  # a worker of xdist
         config.pluginmanager.register(smoke_test)
@@ -178,7 +178,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     if not config.option.all:
-        terminalreporter.write_line("These are the quick tests; --all adds the long ones, which take 35 to 65 minutes.")
+        terminalreporter.write_line("These are the quick tests; --all adds the long ones.")
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPair | None:
@@ -210,12 +210,13 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect long tests unless --all is given. Start with the longest, so that no worker finishes much later."""
-    items.sort(key=lambda item: not item.nodeid.startswith(LONGEST))
-    if not config.option.all:
-        long = [item for item in items if is_long(item)]
-        config.hook.pytest_deselected(items=long)
-        items[:] = [item for item in items if not is_long(item)]
+    """Deselect the tiers that weren't asked for. Start with the longest, so that no worker finishes much later."""
+
+    def is_selected(item: pytest.Item) -> bool:
+        return config.option.search if item.get_closest_marker("search") else config.option.all or not is_long(item)
+
+    config.hook.pytest_deselected(items=[item for item in items if not is_selected(item)])
+    items[:] = sorted(filter(is_selected, items), key=lambda item: not item.nodeid.startswith(LONGEST))
 
 
 def is_long(item: pytest.Function) -> bool:
@@ -239,5 +240,5 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=SEARCHES["hosts"],
         help="repeat each multi-host failure N times and run all transcripts on hosts (default: a sample, once)",
     )
-    parser.addoption("--search", action="store_true", help="run the long searches for mutants and grading bugs")
+    parser.addoption("--search", action="store_true", help="run every tier, and search at full size")
     parser.addoption("--rewrite", action="store_true", help="update the transcripts with their actual output")

@@ -22,11 +22,12 @@ SCRIPT, RIGHT, WRONG = "joinServer 0\njoinClient 5 0\nget 5 k\n", "k:ERR_KEY\n",
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Make a suite of a quick test, a long one, and two pairs in tests/commands/, one with a wrong output."""
+    """Make a suite with a test of each tier, and two pairs in tests/commands/, one with a wrong output."""
     folder = tmp_path_factory.mktemp("project")
     copy_sources(folder)
     copy_test_support(folder)
-    (folder / "tests/test_two.py").write_text("import pytest\ndef test_a(): ...\n@pytest.mark.long\ndef test_b(): ...")
+    marked = "".join(f"@pytest.mark.{tier}\ndef test_{tier}(): ...\n" for tier in ("long", "search"))
+    (folder / "tests/test_tiers.py").write_text(f"import pytest\ndef test_quick(): ...\n{marked}")
     (folder / "tests/commands").mkdir()
     for name, output in (("right", RIGHT), ("wrong", WRONG)):
         (folder / f"tests/commands/{name}.txt").write_text(SCRIPT)
@@ -37,17 +38,18 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize(
     ("arguments", "summary"),
     [
-        ("tests", "1 failed, 2 passed, 1 deselected"),
-        (".", "1 failed, 2 passed, 1 deselected"),
-        ("tests --all", "1 failed, 3 passed"),
-        ("tests/test_two.py", "2 passed"),
+        ("tests", "1 failed, 2 passed, 2 deselected"),
+        (".", "1 failed, 2 passed, 2 deselected"),
+        ("tests --all", "1 failed, 3 passed, 1 deselected"),
+        ("tests --search", "1 failed, 4 passed"),
+        ("tests/test_tiers.py", "2 passed, 1 deselected"),
         ("tests/commands", "1 failed, 1 passed"),
     ],
 )
 def test_selection(project: Path, arguments: str, summary: str) -> None:
     _, printed = run_pytest(project, *arguments.split())
     assert printed.splitlines()[-1].startswith(f"{summary} in "), printed
-    assert ("--all adds" in printed) == ("deselected" in summary)
+    assert ("--all adds" in printed) == ("2 deselected" in summary)
 
 
 @pytest.fixture
