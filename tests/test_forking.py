@@ -1,15 +1,14 @@
 """A master that support/forking.py forks can stand in for one that is started as usual."""
 
 import signal
-import sys
 from pathlib import Path
 
 import pytest
-from support.forking import ForkedProcess
+from support.forking import CAN_FORK, ForkedProcess
 
 from scripts.dev.driver import LIMIT_SECONDS, MasterProcess, run
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="not applicable: masters are forked only on Linux")
+pytestmark = pytest.mark.skipif(not CAN_FORK, reason="not applicable: masters are forked only on Linux")
 
 USUAL = ("env",)
 """A wrapper command, which makes the driver start a new interpreter."""

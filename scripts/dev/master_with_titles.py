@@ -17,7 +17,7 @@ def record_title(title: str) -> None:
 
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(os.path.dirname(sys.path[0]))
+    sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.dirname(__file__))))
     from base.processes import forking
 
     forking.setproctitle = record_title

@@ -30,6 +30,9 @@ from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from scripts.subcommands import PROGRAMS
 from support import fork_server
 
+CAN_FORK = os.uname().sysname == "Linux"
+"""macOS can lose a socket that is closed while it is being passed. Its emulation can't, so this asks the kernel."""
+
 PIPE_BYTES = 1 << 16 if sys.platform == "linux" else select.PIPE_BUF
 """How much an empty pipe takes without blocking."""
 
@@ -144,7 +147,7 @@ class ForkServers:
         changed = {name for name, _ in environment.items() ^ self.environment.items()}
         if not modules or changed - FREE_VARIABLES:
             return None
-        if sys.platform != "linux":  # macOS can lose a socket that is closed while it is being passed
+        if not CAN_FORK:
             return None
         key = (argv[0], "-P", fork_server.__file__, str(ROOT), *modules)
         with self._lock:
@@ -170,7 +173,7 @@ def _modules_of(argv: list[str], terminal: bool) -> Sequence[str]:
     if len(argv) < 2 or not (Path(argv[0]).parent.parent / "pyvenv.cfg").exists():
         return ()
     program = Path(argv[1])
-    if program == ROOT / "master.py":
+    if program in (ROOT / "master.py", ROOT / "scripts" / "dev" / "master_with_titles.py"):
         return (*MASTER_MODULES, *PROMPT_MODULES) if terminal else MASTER_MODULES
     if program == ROOT / "scripts" / "subcommands.py" and argv[2:] and argv[2] in PROGRAMS.keys() - {"run"}:
         program = program.with_stem(argv[2])
