@@ -156,8 +156,9 @@ def test_every_schedule_has_a_mutant() -> None:
     assert visible_entries(SCHEDULES) == sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
 
 
+@pytest.mark.long
 def test_every_mutant_applies() -> None:
-    """Detect quickly that the code or the test that a mutant names has changed."""
+    """The code and the test that a mutant names exist. This is marked long so that a student's edit can't fail it."""
     quoted = [(one, right) for one in MUTANTS for right, _ in one.edits]
     assert [one.name for one, right in quoted if (ROOT / one.file).read_text().count(right) != 1] == []
     tests = [catcher.test for one in MUTANTS for catcher in (one.catcher, one.differential) if catcher and catcher.test]
