@@ -80,10 +80,12 @@ def test_cleanup_without_titles(python: str, tmp_path: Path, options: list[str])
         assert ({*map(state, pids)} <= {"x", "X", "Z"}, directory.exists()) == (True, False)
 
 
-def test_quick_suite(tmp_path: Path) -> None:
-    """If a test fails only here, its subprocess probably needs a package; see support/missing_packages.py.
+@pytest.mark.parametrize("folders", [("commands", "master", "storage"), pytest.param(None, marks=pytest.mark.search)])
+def test_quick_suite(folders: tuple[str, ...] | None, tmp_path: Path) -> None:
+    """Collect all quick tests, and run those in these folders, or all.
 
-    Or else it reads files that tools have left among the scripts.
+    If a test fails only here, its subprocess probably needs a package; see support/missing_packages.py. Or else
+    it reads files that tools have left among the scripts.
     """
     pytest_modules = ("pytest", "_pytest", "py", "iniconfig", "packaging", "pluggy", "pygments")
     python = small_environment(tmp_path / "small", extra_modules=pytest_modules)
@@ -100,7 +102,9 @@ def test_quick_suite(tmp_path: Path) -> None:
     for folder in ("commands", "schedules", "transcripts"):
         add_hidden_files(copy / "tests" / folder, "mine")
     add_backups(copy / "tests" / "commands", "lines-that-end-in-crlf")
-    done = subprocess.run([python, "-m", "pytest", "-rfEp", "--skip-logic"], cwd=copy, capture_output=True, text=True)
+    others = [path.name for path in (copy / "tests").iterdir() if folders and path.name not in folders]
+    command = [python, "-m", "pytest", "-rfEp", "--skip-logic", *(f"--deselect=tests/{name}" for name in others)]
+    done = subprocess.run(command, cwd=copy, capture_output=True, text=True)
     assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
     assert passed >= {*SCRIPT.parent.glob("[!.]*.txt")}
