@@ -247,7 +247,7 @@ class Run:
         """Start an empty cluster. Raises DaadkvsError.
 
         *options* are passed to the master, for example "--timeout=2" or "--fsync=always". Script files are refused; use
-        `script`. *trace* records the run, which `history`, `report` and `diagram` require.
+        `script`. *trace* records the run, which `history`, `messages`, `report` and `diagram` require.
         """
         arguments = []
         if gossip_interval is not None:
@@ -449,6 +449,15 @@ class Run:
             raise DaadkvsError(_RECORDING_GONE) from None
         return [json.loads(line) for line in lines]
 
+    def messages(self) -> list[dict[str, Any]]:
+        """Return the messages that the processes have sent so far, oldest first.
+
+        Each has a `time` in seconds, a `sender`, a `receiver`, a `name`, a `kind` ("call" or "answer"), `lost`, and the
+        `line` of the command that caused it, which is that of the command's `Answer`, or 0.
+        """
+        messages: list[dict[str, Any]] = json.loads(self._read_trace("messages"))
+        return messages
+
     def report(self, path: str | os.PathLike[str], title: str | None = None) -> None:
         """Write an HTML report of the run so far, with the history checker's verdict."""
         options = ["-o", _absolute_path(path)]
@@ -456,16 +465,17 @@ class Run:
             options.append(f"--title={title}")
         if self._history is not None:
             options.append(f"--history={self._history}")
-        self._render(*options)
+        self._read_trace("report", *options)
 
     def diagram(self) -> Diagram:
         """Return the space-time diagram of the run so far."""
-        return Diagram(self._render("--svg", "-"))
+        return Diagram(self._read_trace("report", "--svg", "-"))
 
-    def _render(self, *options: str) -> str:
-        result = _run_tool("report.py", self._recording(self._trace), *options)
+    def _read_trace(self, tool: str, *options: str) -> str:
+        """Run one of our programs on the trace, and return what it prints. Raises DaadkvsError."""
+        result = _run_tool(f"{tool}.py", self._recording(self._trace), *options)
         if result.returncode:
-            raise DaadkvsError(_failure_reason("report", result.returncode, result.stderr))
+            raise DaadkvsError(_failure_reason(tool, result.returncode, result.stderr))
         return result.stdout.decode()
 
     def _recording(self, path: str | None) -> str:

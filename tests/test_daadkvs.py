@@ -28,7 +28,7 @@ def populate(run: Run) -> Run:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("number", range(3), ids=["Run", "conflict", "outcomes"])
+@pytest.mark.parametrize("number", range(4), ids=["Run", "conflict", "messages", "outcomes"])
 def test_documented_examples(number: int) -> None:
     """Run an example of docs/python.md, comparing each commented expression with its comment."""
     page = (ROOT / "docs" / "python.md").read_text()
@@ -388,10 +388,18 @@ def test_history_report_and_diagram(daadkvs_run: Run, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_messages_as_a_data_frame(daadkvs_run: Run) -> None:
+    pandas = pytest.importorskip("pandas")
+    frame = pandas.DataFrame(populate(daadkvs_run).messages())
+    assert [*frame.columns] == ["time", "sender", "receiver", "name", "kind", "lost", "line"]
+    assert [*frame.query("line == 4 and not lost").sender] == ["master", "client 5", "server 0", "client 5"]
+
+
+@pytest.mark.long
 def test_recording_unavailable() -> None:
     with Run(trace=False) as run:
         populate(run)
-        for ask in (run.history, run.diagram, lambda: run.report("report.html")):
+        for ask in (run.history, run.messages, run.diagram, lambda: run.report("report.html")):
             with pytest.raises(DaadkvsError, match="nothing is recorded"):
                 ask()
     with Run() as run:

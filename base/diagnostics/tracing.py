@@ -48,9 +48,10 @@ process. The details are a map:
 |          |         | [vector, cloud] that this server had sent; carried: the sender's clock; clock: afterwards  |
 | operated | client  | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
 |          |         | of messages.outcome_to_wire; clock: the vector clock afterwards                            |
-| call     | any     | a call is sent. name: the method                                                           |
+| call     | any     | a call is sent. name: the method; within: the number of the `command`, `group` or `called` |
+|          |         | event that the sender is working on, or 0 if there is none, as for background gossip       |
 | called   | any     | a call is received. name; by: the sender; number: the send event                           |
-| answer   | any     | a reply is sent. name: the method                                                          |
+| answer   | any     | a reply is sent. name: the method; within: the number of its `called` event                |
 | answered | any     | a reply is received. name; by: the sender; number: the send event                          |
 | delayed  | server, | a shaped link delays a message. way: "call" or "answer"; name; peer: the other process;    |
 |          | client  | number: the send event; wait: nanoseconds until delivery. The caller records both ways     |
@@ -66,6 +67,7 @@ Vector clocks of writes, servers and clients have the form of `VectorClock.to_wi
 
 Servers and clients record a batch when they prepare it, so only the master's `discarded` shows that it had no effect.
 
+Releases up to 0.13.0 record no `within`.
 In releases up to 0.4.0, servers kept no siblings and checked the session guarantees: an operation has a fourth field,
 what the session had seen, and the answer to a get may be "ERR_DEP".
 Releases up to 0.3.0 store line numbers and causes only inside texts; control/trace_events.py reads both forms. They
@@ -100,6 +102,8 @@ _number = 0
 """The number of the last event."""
 _packer: msgpack.Packer
 _lock = threading.Lock()
+_thread = threading.local()
+"""Its attribute `within` is the number of the event that this thread is working on."""
 
 LARGE_BYTES = 1 << 20
 """The packer is replaced after an event of this size, because it never shrinks its buffer."""
@@ -198,6 +202,8 @@ def _write(name: str, details: dict[str, Any]) -> None:
     if _file < 0:  # this process is not traced, or its trace has ended
         return
     _number += 1
+    if name in ("command", "group", "called"):
+        _thread.within = _number
     packed = _packer.pack((time.monotonic_ns(), _number, name, details))
     if len(packed) > LARGE_BYTES:
         _packer = _new_packer()
@@ -218,8 +224,13 @@ def _new_packer() -> msgpack.Packer:
 def stamp(name: str, message: str) -> Stamp:
     """Record sending a call or reply of the method *message* as the event *name*, and return its stamp."""
     with _lock:
-        _write(name, {"name": message})
+        _write(name, {"name": message, "within": getattr(_thread, "within", 0)})
         return _process, _number
+
+
+def end_command() -> None:
+    """Stop attributing this thread's calls to the last command or batch."""
+    _thread.within = 0
 
 
 def called(name: str, message: str, stamp: Stamp) -> None:

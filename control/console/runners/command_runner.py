@@ -113,6 +113,7 @@ class CommandRunner:
         self._where, self._line = ("", 0) if interactive else (step.where, step.number)
         request = step.command or step.inspection
         self._command_name = request.name if request else ""
+        tracing.end_command()
         self.output.begin_step(step)
 
     def attribute_errors_to(self, command_name: str) -> None:

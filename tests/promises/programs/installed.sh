@@ -26,5 +26,6 @@ def test_a_client_reads_its_own_write(daadkvs_run):
     daadkvs_run.put(5, "colour", "red")
     assert daadkvs_run.get(5, "colour").value == "red"
     assert isinstance(daadkvs_run, daadkvs.Run)
+    assert "put" in [message["name"] for message in daadkvs_run.messages()]
 END
 python -m pytest -q -p no:cacheprovider test_mine.py | sed 's/ in .*//'
