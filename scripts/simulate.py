@@ -121,7 +121,8 @@ def scale(options: argparse.Namespace) -> int:
         rounds, messages, size = measure(graph, writes)
         show_progress("")
         each = f"{messages / options.servers:.1f} | {size:,} | {size / options.servers:,.0f}"
-        print(f"| {name} | {rounds:.2f} | {messages:,} | {each} |", flush=True)
+        print(f"| {name} | {rounds} | {messages:,} | {each} |", flush=True)
+    print(f"\n{measurements.WHAT_IS_COUNTED}")
     return 0
 
 

@@ -3,6 +3,11 @@
 All results are deterministic, and times are in gossip intervals. `measure_gossip` and `measure_stabilize` give the cost
 of replicating writes to all servers. `measure_staleness` gives the time that this takes on slow and lossy links.
 `table` and `picture` illustrate the lesson on gossip.
+
+The figures are those of a real run that joins the servers in order, breaks the links that the topology doesn't have,
+stabilizes, and waits until gossip is idle. A client of server 0 then puts values of 16 bytes to the keys 0, 1, 2 and so
+on. Only gossip in a topology with cycles can differ. Simulated servers that get a write at the same moment also forward
+it at the same moment, whereas a real one may hear from a neighbour first, and then skips that exchange.
 """
 
 import heapq
@@ -24,13 +29,22 @@ from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER,
 from node.protocol.gossip_loop import GossipLoop
 from node.protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
 from node.protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
-from node.protocol.stabilize import gather_and_scatter
+from node.protocol.stabilize import stabilize
 from vector_clock import Context, Replica
 
 TOPOLOGIES = ("chain", "ring", "star", "tree", "grid", "random", "mesh")
 TOPOLOGY, WRITES = "random", 10  # the defaults
-LATENCY = 0.001
-"""How long a message takes, in gossip intervals."""
+LATENCY = 1e-6
+"""How long a message takes, in gossip intervals: enough to order the events, and too little to show in a figure."""
+
+CLOCK_TIME = 1_800_000_000_000_000
+"""A time in microseconds. Timestamps and incarnations start here, so that they take as many bytes as real ones."""
+
+WHAT_IS_COUNTED = """\
+rounds: gossip intervals until all servers have the writes, or steps of parallel pulls in stabilize
+messages: the calls and answers of pulls between servers, until all are idle; not those of the master or the client
+bytes: the bodies of these messages, without RPyC's framing
+In a topology with cycles, real gossip depends on timing, and usually needs fewer messages."""
 
 
 def topology(name: str, servers: int) -> router.Graph:
@@ -66,8 +80,8 @@ def topology(name: str, servers: int) -> router.Graph:
 class ReplicationCost(NamedTuple):
     """The cost of replicating writes to all servers. For gossip, traffic is counted until all are idle again."""
 
-    rounds: float
-    """Gossip intervals, or steps of stabilize."""
+    rounds: int
+    """Gossip intervals, or the steps of stabilize in which a server pulls."""
     messages: int
     bytes: int
 
@@ -83,17 +97,30 @@ class TimedCluster(SimulatedCluster):
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._numbers = 0
         self._scheduled: dict[int, float] = {}
+        self.steps = 0
+        """The steps of stabilize so far in which a server has pulled."""
         for server, neighbours in graph.items():
-            peer = Peer(Replica(server, 1), GOSSIP_INTERVAL, shape=shape, seed=seed)
+            peer = Peer(Replica(server, CLOCK_TIME), GOSSIP_INTERVAL, shape=shape, seed=seed)
             peer.start(MemoryLog())
             peer.router.table = self.links
             self.peers[server], self.loops[server] = peer, GossipLoop(peer)
             self.links.start(server, "", {*self.links} - neighbours)
+        # Every message carries the epoch, and a real run takes one epoch for each link that it breaks.
+        entries = self.links.since(0)
+        self.links.update([entries[-1]._replace(epoch=self.links.epoch + sum(len(entry.cuts) for entry in entries))])
+
+    def send_membership(self, *servers: int) -> None:
+        """Send nothing, since the servers share the master's table."""
+
+    def pull(self, step: dict[int, list[int]]) -> dict[int, bytes]:
+        """Run a step of stabilize, and count it unless it is empty."""
+        self.steps += bool(step)
+        return super().pull(step)
 
     def put(self, server: int, writes: int) -> Context:
         """Execute this many puts on one server, and return a context that covers them."""
         peer = self.peers[server]
-        peer.execute([Operation(b"%d" % n, b"." * 16, n + 1) for n in range(writes)], self.now)
+        peer.execute([Operation(b"%d" % n, b"." * 16, CLOCK_TIME + n) for n in range(writes)], self.now)
         return peer.model.context.copy()
 
     def run(self, until: Callable[[], bool] = lambda: False) -> None:
@@ -165,9 +192,6 @@ def spread(graph: router.Graph, writes: int) -> tuple[ReplicationCost, list[tupl
     Each point of the curve is (gossip intervals elapsed, servers reached). The first is (0, 1).
     """
     cluster = TimedCluster(graph)
-    cluster.run()
-    cluster.messages = cluster.bytes = 0
-    begin = cluster.now
     everything = cluster.put(min(graph), writes)
     missing = set(graph)
     curve: list[tuple[float, int]] = []
@@ -176,11 +200,11 @@ def spread(graph: router.Graph, writes: int) -> tuple[ReplicationCost, list[tupl
         reached = {server for server in missing if cluster.peers[server].model.context.includes(everything)}
         if reached:
             missing.difference_update(reached)
-            curve.append(((cluster.now - begin) / GOSSIP_INTERVAL, len(graph) - len(missing)))
+            curve.append((cluster.now / GOSSIP_INTERVAL, len(graph) - len(missing)))
         return not missing
 
     cluster.run(reached_all)
-    rounds = (cluster.now - begin) / GOSSIP_INTERVAL
+    rounds = round(cluster.now / GOSSIP_INTERVAL)
     cluster.run()
     return ReplicationCost(rounds, cluster.messages, cluster.bytes), curve
 
@@ -188,13 +212,9 @@ def spread(graph: router.Graph, writes: int) -> tuple[ReplicationCost, list[tupl
 def measure_stabilize(graph: router.Graph, writes: int) -> ReplicationCost:
     """Measure the cost of replicating one server's *writes* by stabilize."""
     cluster = TimedCluster(graph)
-    cluster.run()
     cluster.put(min(graph), writes)
-    cluster.messages = cluster.bytes = 0
-    steps = gather_and_scatter(graph, router.find_partitions(graph))
-    for step in steps:
-        cluster.pull(step)
-    return ReplicationCost(len(steps), cluster.messages, cluster.bytes)
+    stabilize(cluster)
+    return ReplicationCost(cluster.steps, cluster.messages, cluster.bytes)
 
 
 def plot(path: Path, largest: int) -> None:
@@ -214,7 +234,7 @@ def plot(path: Path, largest: int) -> None:
         )
         for panel, values in zip(panels, series, strict=True):
             panel.plot(possible, values, marker="o", markersize=3, label=name)
-    titles = ("gossip intervals until all have it", "messages per server", "KiB per server")
+    titles = ("gossip intervals until all have it", "pull messages per server", "KiB per server in these messages")
     for panel, title in zip(panels, titles, strict=True):
         panel.set(title=title, xlabel="servers", xscale="log")
         panel.grid(alpha=0.3)
@@ -250,11 +270,9 @@ def measure_staleness(name: str, shape: Shape, seed: int) -> float:
     The cluster has `STALE_SERVERS` servers in the topology *name*, and all links have the given *shape*.
     """
     cluster = TimedCluster(topology(name, STALE_SERVERS), shape, seed)
-    cluster.run()
-    begin = cluster.now
     everything = cluster.put(0, 1)
     cluster.run(lambda: all(peer.model.context.includes(everything) for peer in cluster.peers.values()))
-    return (cluster.now - begin) * GOSSIP_INTERVAL
+    return cluster.now * GOSSIP_INTERVAL
 
 
 def median_staleness(name: str, shape: Shape) -> float:
@@ -298,7 +316,8 @@ LESSON_CAPTION = (
     "One server accepts a write, and each curve shows how many servers have it. A server waits one interval before "
     "it forwards an update. In the star, the write starts at the hub, so all other servers get it at once. In a tree "
     "or a grid, each hop adds an interval; a chain would need a hundred. Every request and every answer counts as a "
-    "message, including those sent after the last server has the write."
+    "message, including those sent after the last server has the write. If the links form cycles, as in the random "
+    "topology and the grid, a real run depends on timing, and usually needs fewer."
 )
 
 
@@ -315,7 +334,7 @@ def table() -> str:
     ]
     for name, ((rounds, messages, _), _) in _spread().items():
         links = sum(map(len, topology(name, LESSON_SERVERS).values())) // 2
-        rows.append(f"| {name} | {links:,} | {rounds:.1f} | {messages:,} | {messages / LESSON_SERVERS:.1f} |")
+        rows.append(f"| {name} | {links:,} | {rounds} | {messages:,} | {messages / LESSON_SERVERS:.1f} |")
     return "\n".join(rows)
 
 

@@ -30,5 +30,5 @@ def test_topologies_converge(name: str, servers: int) -> None:
         assert (gossip.messages, stabilize.messages) == (0, 0)
     else:
         assert 2 * (servers - 1) <= gossip.messages
-        assert stabilize.messages == 4 * (servers - 1)
+        assert stabilize.messages == 2 * (servers - 1), "each other server pulls once"
     assert gossip.rounds <= servers
