@@ -6,12 +6,12 @@ import re
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple
+from typing import Any, BinaryIO, NamedTuple, TypedDict
 
 from base.system.display import counted, printable
 from base.system.nesting import NestingError, check_nesting
 from base.system.text import NotTextError, lines_of
-from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, Violations, show
+from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
 from checking.history.membership import InvalidHistoryError
 from checking.history.schema import find_defect, unknown_command
 
@@ -29,6 +29,14 @@ Excerpt = dict[int, bytes]
 """Some lines of a history, by line number."""
 
 
+class ReportedViolations(TypedDict):
+    """The `Violations` of a property, in a verdict."""
+
+    count: int | None
+    """None if the checker stopped before the end of the history, where a 0 would read as a pass."""
+    examples: list[str]
+
+
 class Verdict(NamedTuple):
     """The result of checking a history, with the fields of `check --json`."""
 
@@ -36,7 +44,7 @@ class Verdict(NamedTuple):
     why: str
     lines: list[int]
     operations: int
-    broken: dict[str, Violations]
+    broken: dict[str, ReportedViolations]
     """By the name of the property."""
 
 
@@ -66,7 +74,7 @@ def _tee(lines: Iterable[bytes], copy: BinaryIO) -> Iterator[bytes]:
 def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excerpt]:
     """Check the lines of a history. The evidence for a violation is read again from *file*."""
     checker: Checker | None = None
-    undecided = ""
+    undecided, has_read_all = "", False
     try:
         for line, raw in enumerate(lines, 1):
             if raw.isspace():
@@ -78,6 +86,8 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
                 checker = _read_header(raw)
             else:
                 _add_line(checker, line, raw)
+        else:
+            has_read_all = True
         if checker is None:
             raise UnknownVerdictError(_NO_HEADER)
         checker.finish()
@@ -92,15 +102,19 @@ def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excer
         excerpt = _read_excerpt(file, set(error.lines))
         why = _explain(error, excerpt) if isinstance(error, ImpossibleHistoryError) else str(error)
         if checker.gap is None or max(error.lines) < checker.gap.line:
-            return _verdict("invalid", why, error.lines, checker), excerpt
+            return _verdict("invalid", why, error.lines, checker, has_read_all), excerpt
         undecided = f"line {checker.gap.line}: {checker.gap.reason}; this may explain the following: {why}"
-    return _verdict("unknown" if undecided else "valid", undecided, [], checker), {}
+    return _verdict("unknown" if undecided else "valid", undecided, [], checker, has_read_all), {}
 
 
-def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -> Verdict:
+def _verdict(result: str, why: str, lines: list[int], checker: Checker | None, has_read_all: bool) -> Verdict:
     if checker is None:
         return Verdict(result, why, lines, 0, {})
-    return Verdict(result, why, lines, checker.operations, checker.broken)
+    broken = {
+        name: ReportedViolations(count=found["count"] if has_read_all else None, examples=found["examples"])
+        for name, found in checker.broken.items()
+    }
+    return Verdict(result, why, lines, checker.operations, broken)
 
 
 def _parse(raw: bytes) -> Any:
@@ -204,9 +218,10 @@ def format_verdict(source: Path | str, verdict: Verdict, excerpt: Excerpt) -> st
     lines = [f"{verdict.verdict}: {verdict.why or counted(verdict.operations, 'operation')}"]
     lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]
     for name, broken in verdict.broken.items():
-        if broken["count"]:
-            violations, example = counted(broken["count"], "violation"), broken["examples"][0]
-            lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {example}")
+        if examples := broken["examples"]:
+            count = broken["count"]
+            violations = counted(count, "violation") if count else f"at least {counted(len(examples), 'violation')}"
+            lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {examples[0]}")
     if any(re.search(r"\bline [0-9]", text) for text in lines):
         lines.append(f"(line numbers refer to {source})")
     return "\n".join(lines)

@@ -34,7 +34,7 @@ def test_status_and_output(tmp_path: Path) -> None:
     assert last == f"(line numbers refer to {path})"
     result_json = json.loads(run_check("--json", str(path)).stdout)
     assert (result_json["verdict"], result_json["lines"]) == ("invalid", [7, 9])
-    assert result_json["broken"]["Monotonic Writes"] == {"count": 0, "examples": []}
+    assert result_json["broken"]["Monotonic Writes"] == {"count": None, "examples": []}
     manual = (ROOT / "docs" / "history.md").read_text("utf-8")
     assert all(f"| `{field}` |" in manual for field in result_json)
 

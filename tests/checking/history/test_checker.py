@@ -16,7 +16,7 @@ from support.brute_force_checker import BruteForceChecker
 from support.histories import GOSSIP, HEADER, HistoryWriter, get, history, put, to_jsonl, verdict_of
 from support.random_histories import RandomRun, puzzle, tamper
 
-from checking.history.verdict import Verdict, check
+from checking.history.verdict import Verdict, check, format_verdict
 from scripts.dev.driver import run
 from scripts.dev.random_scripts import random_script
 
@@ -380,21 +380,35 @@ def test_persisted_write_must_precede_this_run(timestamp, expected, tmp_path: Pa
     assert verdict_of(to_jsonl(HEADER | {"kept_stores": True}, lines), tmp_path).verdict == expected
 
 
+B_BEFORE_A = (
+    ("joinServer", [0]),
+    ("joinServer", [1]),
+    ("joinClient", [10, 0]),
+    ("joinClient", [11, 1]),
+    ("put", ["a", "one"], 10, {"server": 0, "timestamp": 1}),
+    ("put", ["b", "two"], 10, {"server": 0, "timestamp": 2}),
+    ("get", ["b", "two"], 11, {"server": 1, "timestamp": 2}),
+    ("get", ["a", None], 11, {"server": 1, "answer": "ERR_KEY"}),
+)
+"""Client 10 writes a and then b; server 1 gets b by gossip before it has a."""
+
+
 def test_cross_key_order_is_only_counted(tmp_path: Path) -> None:
-    """Client 10 writes a and then b; server 1 gets b by gossip before it has a."""
-    lines = history(
-        ("joinServer", [0]),
-        ("joinServer", [1]),
-        ("joinClient", [10, 0]),
-        ("joinClient", [11, 1]),
-        ("put", ["a", "one"], 10, {"server": 0, "timestamp": 1}),
-        ("put", ["b", "two"], 10, {"server": 0, "timestamp": 2}),
-        ("get", ["b", "two"], 11, {"server": 1, "timestamp": 2}),
-        ("get", ["a", None], 11, {"server": 1, "answer": "ERR_KEY"}),
-    )
-    verdict = verdict_of(to_jsonl(GOSSIP, lines), tmp_path)
+    verdict = verdict_of(to_jsonl(GOSSIP, history(*B_BEFORE_A)), tmp_path)
     assert verdict.verdict == "valid"
     (case,) = verdict.broken["Monotonic Writes"]["examples"]
     assert verdict.broken["Monotonic Writes"]["count"] == 1
     assert case.startswith("line 17: server 1 has a client's write from line 13 but not its earlier write to a")
     assert verdict.broken["Writes Follow Reads"] == {"count": 0, "examples": []}
+    assert "(not a fault) 1 violation of Monotonic Writes" in format_verdict("history", verdict, {})
+
+
+@pytest.mark.parametrize(("ending", "expected"), [("invalid line", "invalid"), ("truncated line", "unknown")])
+def test_unfinished_check_gives_no_count(ending: str, expected: str, tmp_path: Path) -> None:
+    impossible = ("get", ["b", "never written"], 11, {"server": 1, "timestamp": 2})
+    text = to_jsonl(GOSSIP, history(*B_BEFORE_A, impossible))
+    verdict = verdict_of(text if ending == "invalid line" else text[:-20], tmp_path)
+    assert verdict.verdict == expected
+    assert verdict.broken["Writes Follow Reads"] == {"count": None, "examples": []}
+    assert verdict.broken["Monotonic Writes"]["count"] is None
+    assert "(not a fault) at least 1 violation of Monotonic Writes" in format_verdict("history", verdict, {})
