@@ -179,7 +179,7 @@ def test_use_after_close() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("turn", range(6))
+@pytest.mark.parametrize("turn", [0, 1, *(pytest.param(turn, marks=pytest.mark.search) for turn in range(2, 6))])
 def test_interrupted_close(turn: int) -> None:
     """A second `close` finishes the shutdown, wherever the first was interrupted."""
     run = populate(Run(gossip_interval=0, trace=False))

@@ -243,7 +243,7 @@ def test_overlay_survives_any_fault(graph: dict[int, set[int]], max_children: in
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(2, 8))])
 def test_overlay_of_large_irregular_graph(seed: int) -> None:
     graph = irregular_graph(random.Random(seed))
     assert max(map(len, graph.values())) > MAX_CHILDREN

@@ -114,7 +114,7 @@ def test_prompt(tmp_path: Path) -> None:
     check(lines, live, reported(tmp_path / "trace"), has_gossip=True)
 
 
-@pytest.mark.parametrize("seed", [7, 9])
+@pytest.mark.parametrize("seed", [7, pytest.param(9, marks=pytest.mark.search)])
 def test_play(seed: int, tmp_path_factory: pytest.TempPathFactory, chromium: Any) -> None:
     lines, live, folder = random_script(seed, 100), {}, tmp_path_factory.mktemp("script")
     (folder / "script").write_text("\n".join(lines))

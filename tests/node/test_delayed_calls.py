@@ -36,7 +36,7 @@ def wait_until_in_flight(folder: Path, process: str) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(1, 3))])
 def test_shaping_does_not_change_output(seed: int) -> None:
     plan = WorkloadPlan(
         80, 4, 4, ("full", "chain", "tree")[seed], 0.5, 8, "uniform", Sizes("3-9"), 40, 15, 25, 20, seed

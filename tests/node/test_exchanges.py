@@ -75,7 +75,15 @@ FAULTS: dict[str, Callable[[MasterProcess, int], None]] = {
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("fault", "size"), [*product(FAULTS, (5, 12)), ("frozen", 70)])
+@pytest.mark.parametrize(
+    ("fault", "size"),
+    [
+        *product(FAULTS, [5]),
+        ("frozen", 12),
+        *(pytest.param(fault, 12, marks=pytest.mark.search) for fault in FAULTS if fault != "frozen"),
+        pytest.param("frozen", 70, marks=pytest.mark.search),
+    ],
+)
 def test_one_fault(fault: str, size: int) -> None:
     with mesh(size) as master:
         FAULTS[fault](master, size - 1)
@@ -83,7 +91,7 @@ def test_one_fault(fault: str, size: int) -> None:
         wait_for_put(master, *range(0 if "link" in fault else 1, size))
 
 
-@pytest.mark.parametrize("size", [5, pytest.param(12, marks=pytest.mark.long)])
+@pytest.mark.parametrize("size", [5, pytest.param(12, marks=pytest.mark.search)])
 def test_death_that_nobody_has_noticed(size: int, tmp_path: Path) -> None:
     """Any command would notice the death, so the trace shows the progress. The put cannot leave before the death."""
     with mesh(size, "--trace", str(tmp_path)) as master:

@@ -45,7 +45,7 @@ def bytes_read(stores: Path, monkeypatch: pytest.MonkeyPatch) -> int:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(2, 4))])
 def test_matches_the_model(eager: None, monkeypatch: pytest.MonkeyPatch, folders: Folders, seed: int) -> None:
     for module in (storage, store_folder):
         monkeypatch.setattr(module, "TIMESTAMP_BYTES", 150)

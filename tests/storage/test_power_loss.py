@@ -261,7 +261,11 @@ def test_batch_rollback_is_durable(folders: Folders) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
+@pytest.mark.parametrize(
+    ("seed", "background"),
+    [pytest.param(0, None, marks=pytest.mark.search), (1, Background())],
+    ids=["inline", "background"],
+)
 def test_interval_keeps_synced_writes(eager: None, folders: Folders, seed: int, background: Background | None) -> None:
     """Later writes may survive too, and out of order, because a snapshot can reach the disk before the log."""
     rng = Random(seed)
@@ -305,7 +309,11 @@ def test_never_is_safe(eager: None, folders: Folders) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
+@pytest.mark.parametrize(
+    ("seed", "background"),
+    [(0, None), pytest.param(1, Background(), marks=pytest.mark.search)],
+    ids=["inline", "background"],
+)
 def test_compaction_loses_no_flushed_data(
     eager: None, folders: Folders, seed: int, background: Background | None
 ) -> None:
@@ -332,7 +340,7 @@ def test_compaction_loses_no_flushed_data(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.search)])
 @pytest.mark.parametrize("fsync", ["always", "interval"])
 def test_failing_syncs_lose_nothing(eager: None, folders: Folders, fsync: str, seed: int) -> None:
     rng = Random(seed)

@@ -83,7 +83,7 @@ def test_files_are_private(folders: Folders) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.search)])
 def test_batch_rollback(eager: None, folders: Folders, seed: int) -> None:
     rng, background = random.Random(seed), Background() if seed % 2 else None
     replica = folders.start(executor=background)

@@ -43,7 +43,7 @@ def test_new_write_follows_all_old_ones(old: Path, folders: Folders) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("torn", [b"", MAGIC], ids=["whole", "torn"])
+@pytest.mark.parametrize("torn", [pytest.param(b"", marks=pytest.mark.search), MAGIC], ids=["whole", "torn"])
 def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders, torn: bytes) -> None:
     """A power loss may also keep every change, which is what a kill leaves."""
     with data_file(old, "log").open("ab") as log:

@@ -31,7 +31,7 @@ from control.data_directory import DataDirectory
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("compacted", [False, True])
+@pytest.mark.parametrize("compacted", [False, pytest.param(True, marks=pytest.mark.search)])
 def test_truncated_log_is_a_prefix(eager: None, folders: Folders, compacted: bool) -> None:
     replica = folders.start()
     _, states = small_history(replica, compacted)
@@ -81,7 +81,7 @@ FLIPS = (0x01, 0xFF, 0x80)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("compacted", [False, True])
+@pytest.mark.parametrize("compacted", [False, pytest.param(True, marks=pytest.mark.search)])
 def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool) -> None:
     replica = folders.start()
     written, states = small_history(replica, compacted)

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from functools import partial
+from itertools import product
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -218,8 +219,9 @@ def test_invalid_frames_disconnect(host: Host, what: str) -> None:
 
 
 @pytest.mark.long
-def test_random_bytes(host: Host) -> None:
-    for seed in range(600):
+@pytest.mark.parametrize("count", [100, pytest.param(600, marks=pytest.mark.search)])
+def test_random_bytes(host: Host, count: int) -> None:
+    for seed in range(count):
         with closing(connect(host.path)) as peer:
             send_all(peer, garbage(seed))
             peer.shutdown(socket.SHUT_WR)
@@ -324,27 +326,26 @@ def test_only_calls_by_name_are_answered(host: Host) -> None:
         assert "KeyError" in refused(lambda: connection.root)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
-    "name",
-    [
-        *("_server", "_protocol", "_lines", "_parameters", "called", "on_connect", "on_disconnect", "_connect"),
-        *("exposed_get", "get.__globals__", "exposed_get.__globals__", "__class__", "__init__"),
-        *("__reduce__", "__reduce_ex__", "__getattribute__", "__dict__", "__subclasshook__", "_rpyc_setattr"),
-        *("get_service_name", "", ".", "get\0", "ｇet", 5, None, b"get", ("get",)),
-    ],
+UNEXPOSED_NAMES = (
+    *("_server", "_protocol", "_lines", "_parameters", "called", "on_connect", "on_disconnect", "_connect"),
+    *("exposed_get", "get.__globals__", "exposed_get.__globals__", "__class__", "__init__"),
+    *("__reduce__", "__reduce_ex__", "__getattribute__", "__dict__", "__subclasshook__", "_rpyc_setattr"),
+    *("get_service_name", "", ".", "get\0", "ｇet", 5, None, b"get", ("get",)),
 )
-def test_unexposed_names_are_refused(host: Host, name: Any) -> None:
-    for arguments in ((), GET, ("get",)):
+
+
+@pytest.mark.long
+def test_unexposed_names_are_refused(host: Host) -> None:
+    for name, arguments in product(UNEXPOSED_NAMES, ((), GET, ("get",))):
         with host.caller() as caller, pytest.raises(transport.RemoteError, match=r"no such method|TypeError"):
             caller.call((name, *arguments))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("target", ["text", b"bytes", 5, None, (), ("tuple",)])
-def test_methods_of_values_are_refused(host: Host, target: Any) -> None:
+def test_methods_of_values_are_refused(host: Host) -> None:
+    targets = "text", b"bytes", 5, None, (), ("tuple",)
     with stock(host.path) as (connection, _):
-        for name in ("format", "__len__", "exposed_format", "__class__"):
+        for target, name in product(targets, ("format", "__len__", "exposed_format", "__class__")):
             call = partial(connection.sync_request, consts.HANDLE_CALLATTR, target, name, ())
             assert "only methods of the service" in refused(call)
 
@@ -374,14 +375,14 @@ METHODS = (
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("method", METHODS)
-def test_references_are_refused(host: Host, method: str) -> None:
+def test_references_are_refused(host: Host) -> None:
     with stock(host.path) as (connection, proxy):
         called_back: list[Any] = []
         connection._dispatch_request = lambda *request: called_back.append(request)
         trap = bytearray(b"\x90")
         part = (b"", b"", b"", trap)
-        for arguments in ((trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)):
+        traps = (trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)
+        for method, arguments in product(METHODS, traps):
             reported = refused(partial(connection.sync_request, 8, proxy, method, arguments))
             assert "a reference to an object" in reported or "wrong arguments" in reported
         assert called_back == []

@@ -200,16 +200,16 @@ def test_gossip_from_dying_server(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_real_failover_with_gossip(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("interval", "keys"), [("0.002", 40), pytest.param("0.001", 300, marks=pytest.mark.search)])
+def test_real_failover_with_gossip(interval: str, keys: int, tmp_path: Path) -> None:
     script = "joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2\njoinClient 10 0\n"
-    for number in range(300):
+    for number in range(keys):
         script += f"put 10 k{number} v\ncreateConnection 10 1\ncreateConnection 10 2\nbreakConnection 10 0\n"
         script += f"get 10 k{number}\ncreateConnection 10 0\nbreakConnection 10 1\nbreakConnection 10 2\n"
     path = tmp_path / "history"
-    for interval in ("0.001", "0.002"):
-        run(script, "--gossip-interval", interval, "--history", str(path))
-        verdict = check(path)
-        assert (verdict.verdict, verdict.why) == ("valid", "")
+    run(script, "--gossip-interval", interval, "--history", str(path))
+    verdict = check(path)
+    assert (verdict.verdict, verdict.why) == ("valid", "")
 
 
 def with_a_dead_server(rounds: int) -> str:

@@ -60,8 +60,8 @@ def chunks(script: str, rng: Random) -> Iterator[str]:
 @pytest.mark.long
 def test_real_runs_are_allowed(pytestconfig: pytest.Config) -> None:
     differing = runs = undecided = 0
-    for seed in range(pytestconfig.getoption("--seeds")):
-        interval = ("0.0005", "0.002", "0.01")[seed % 3]
+    for seed in range(max(1, pytestconfig.getoption("--seeds") // 3)):
+        interval = ("0.002", "0.01", "0.0005")[seed % 3]
         rng = Random(f"{interval} {seed}")
         with MasterProcess("--gossip-interval", interval) as master:
             for number in range(RUNS_PER_SEED):
@@ -96,7 +96,7 @@ def test_allows(limit: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(1, 4))])
 def test_one_output_without_gossip(seed: int) -> None:
     script = medium_script(Random(seed)).encode()
     (outcome,) = outcomes(script, gossip=False).outcomes

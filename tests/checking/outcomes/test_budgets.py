@@ -147,7 +147,11 @@ def test_lost_puts_are_counted_exactly(reads):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("readers", [range(10, 15), [19]], ids=["writers read", "another client reads"])
+@pytest.mark.parametrize(
+    "readers",
+    [range(10, 15), pytest.param([19], marks=pytest.mark.search)],
+    ids=["writers read", "another client reads"],
+)
 def test_work_for_one_key_grows_linearly(readers, monkeypatch):
     """With the real budgets, the constant part of the work would hide a quadratic one in scripts of this length."""
     for budget in (f"checking.outcomes.{name}" for name in BUDGETS):

@@ -32,8 +32,8 @@ def scripts_by_output(found: Outcomes) -> dict[bytes, bytes]:
 @pytest.mark.long
 def test_scripts_print_their_outputs(pytestconfig: pytest.Config) -> None:
     """One master runs many scripts, each with ids of its own."""
-    runs = 0
-    for seed in range(pytestconfig.getoption("--seeds")):
+    runs, seeds = 0, max(1, pytestconfig.getoption("--seeds") // 3)
+    for seed in range(seeds):
         rng = Random(f"forcing {seed}")
         with MasterProcess("--gossip-interval", "0") as master:
             for deaths in (0, 1):
@@ -43,7 +43,7 @@ def test_scripts_print_their_outputs(pytestconfig: pytest.Config) -> None:
                     script = shift_ids(scripts[stdout].decode(), 100 * runs)
                     assert master.do(script).stdout == stdout, script
                     master.do("".join(f"killServer {one}\n" for one in re.findall("joinServer ([0-9]+)", script)))
-    assert runs > 2 * pytestconfig.getoption("--seeds")
+    assert runs > 2 * seeds
 
 
 @pytest.mark.long

@@ -11,7 +11,7 @@ from checking.outcomes.schedules import play
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(2, 4))])
 def test_schedules_reproduce_outputs(seed: int) -> None:
     played = 0
     for number in range(10):

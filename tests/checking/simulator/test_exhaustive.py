@@ -14,8 +14,9 @@ def joins(*servers: int) -> list[TopologyCommand]:
     [
         (0, 4, False, False),
         pytest.param(0, 4, True, True, marks=pytest.mark.long),
-        pytest.param(2, 5, False, True, marks=pytest.mark.long),
-        pytest.param(2, 5, True, False, marks=pytest.mark.long),
+        pytest.param(2, 4, True, False, marks=pytest.mark.long),
+        pytest.param(2, 5, False, True, marks=pytest.mark.search),
+        pytest.param(2, 5, True, False, marks=pytest.mark.search),
     ],
 )
 def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, gossip_between: bool) -> None:
@@ -24,13 +25,13 @@ def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, goss
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("gossip_between", [False, True])
+@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.search)])
 def test_small_partition_survives_many_stalls(gossip_between: bool) -> None:
     assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=2, prefix=joins(2, 0, 3, 1)) > 50
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("gossip_between", [False, True])
+@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.search)])
 def test_large_partition_survives_one_stall(gossip_between: bool) -> None:
     with router_limits(0):
         assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=1, prefix=joins(2, 0, 3, 1)) > 50

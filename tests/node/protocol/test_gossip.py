@@ -126,7 +126,10 @@ def test_large_partition_survives_one_fault(seed: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("fault", [(0,), (1,), (2,), (0, 1), (0, 69), (1, 69)])
+@pytest.mark.parametrize(
+    "fault",
+    [(0,), (0, 69), *(pytest.param(fault, marks=pytest.mark.search) for fault in [(1,), (2,), (0, 1), (1, 69)])],
+)
 def test_detour_in_mesh_is_short(fault: tuple[int, ...]) -> None:
     cluster = mesh(70)
     cluster.stalls = {frozenset(fault)}
@@ -172,7 +175,10 @@ def test_random_topologies_converge(seed: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", TOPOLOGIES)
+@pytest.mark.parametrize(
+    "name",
+    [name if name in ("random", "mesh") else pytest.param(name, marks=pytest.mark.search) for name in TOPOLOGIES],
+)
 def test_messages_per_server(name: str) -> None:
     assert measure_gossip(topology(name, 200), 10).messages <= 8 * 200
 
@@ -276,7 +282,7 @@ def test_announced_late_put_is_still_pulled() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", [0, 1, 2, 3, *(pytest.param(seed, marks=pytest.mark.search) for seed in range(4, 20))])
 def test_cancelled_rounds_lose_nothing(seed: int) -> None:
     """Stabilize comes between random changes, and a late put may arrive before its result does."""
     rng = Random(seed)
