@@ -340,7 +340,7 @@ def test_compaction_loses_no_flushed_data(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.search)])
+@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("fsync", ["always", "interval"])
 def test_failing_syncs_lose_nothing(eager: None, folders: Folders, fsync: str, seed: int) -> None:
     rng = Random(seed)
