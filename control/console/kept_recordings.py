@@ -26,12 +26,22 @@ def keep_recordings(history: Path | None, trace: Path | None) -> Iterator[tuple[
         if not any(path and os.path.lexists(path) for path in (file, folder)):
             break
     if history and file:
-        # A copy leaves the named file in place, with its links, its permissions and any reader that follows it.
-        with history.open("rb") as source, naming(file), file.open("xb") as target:
-            shutil.copyfileobj(source, target)
+        _copy(history, file)  # leaves the named file in place, with its links, its permissions and any reader
         yield "history", file
     if trace and folder and (paths := tracing.files_in(trace)):
         folder.mkdir()
         for path in paths:
             path.rename(folder / path.name)
         yield "trace", folder
+
+
+def _copy(original: Path, copy: Path) -> None:
+    """Copy a file to a new name, whole or not at all. Raises OSError."""
+    with original.open("rb") as source, naming(copy):
+        target = copy.open("xb")
+        try:
+            with target:
+                shutil.copyfileobj(source, target)
+        except OSError:
+            copy.unlink()
+            raise
