@@ -284,6 +284,7 @@ class Prompt:
     def _run_line(self, line: str) -> bool:
         """Run one line. Return False to leave the prompt."""
         self._line_number += 1
+        self._runner.attribute_errors_to("")  # and not to the last line of a paused script
         data = stripped(trim(from_text(line)))
         data = stripped(data.removeprefix(PROMPT.strip().encode()))  # copied examples include it
         if data.startswith(b"?"):
