@@ -6,17 +6,22 @@
 A student may have changed the store, so a rule is given as a reason only if the facts agree with it.
 """
 
+import codecs
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
+from base.diagnostics import debuggers
 from base.formats.commands import Command
 from base.formats.omissions import abridged
-from base.system.display import SHOWN_BYTES, capital, listed, shown
+from base.system.display import capital, listed, shown, visible
 from control.why import whereabouts
 from control.why.whereabouts import Cite, HeldWrite, Wanted, Whereabouts, in_line, line_of, list_servers, locate
 from vector_clock import VectorClock, Version, rank
+
+CHUNK_BYTES = 1 << 16
+"""How much of a value `format_whole_value` escapes at a time."""
 
 MAX_LOSERS = 5
 """The number of an answer's siblings that are listed."""
@@ -165,10 +170,23 @@ def _describe_held(server: int, write: HeldWrite | None, facts: GetFacts, is_rej
     return f"{held}. {changed_rules}"
 
 
-def format_value(value: bytes, limit: int = SHOWN_BYTES) -> str:
-    """Format up to *limit* bytes of a value on one line, quoted if it is empty, has a newline or outer whitespace."""
-    is_plain = value and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t"
-    return shown(value, limit) if is_plain else _quote(value, limit)
+def format_value(value: bytes) -> str:
+    """Format the start of a value on one line, quoted if it is empty, has a newline or outer whitespace."""
+    return shown(value) if _is_plain(value) else _quote(value)
+
+
+def format_whole_value(value: bytes) -> Iterator[str]:
+    """Format a value like `format_value`, but all of it. Escaping takes much memory, so yield the text in chunks."""
+    quote = "" if _is_plain(value) else '"'
+    chunks = (value[start : start + CHUNK_BYTES] for start in range(0, len(value), CHUNK_BYTES))
+    yield quote
+    for text in codecs.iterdecode(chunks, "utf-8", "backslashreplace"):
+        yield visible(text).replace("\n", r"\n").replace("\t", r"\t") if quote else visible(text)
+    yield quote
+
+
+def _is_plain(value: bytes) -> bool:
+    return bool(value) and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t"
 
 
 def format_key(key: bytes) -> str:
@@ -176,5 +194,5 @@ def format_key(key: bytes) -> str:
     return _quote(key) if b" " in key or b"\t" in key else format_value(key)
 
 
-def _quote(data: bytes, limit: int = SHOWN_BYTES) -> str:
-    return '"' + shown(data, limit).replace("\t", r"\t") + '"'
+def _quote(data: bytes) -> str:
+    return '"' + shown(data).replace("\t", r"\t") + '"'

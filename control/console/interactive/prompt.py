@@ -378,7 +378,7 @@ class Prompt:
         except grammar.CommandError as error:
             self._runner.error(f"versions: {error}")
         else:
-            for chunk in self._until_interrupted(f"{line}\n" for line in found.lines(with_timestamps=True)):
+            for chunk in self._until_interrupted(found.chunks(with_timestamps=True)):
                 self.show(chunk)
 
     def _why(self, line: str = "") -> None:

@@ -4,13 +4,11 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, groupby
 from typing import Any, NamedTuple
 
-from base.formats.limits import MAX_VALUE
 from base.formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
-from base.system.display import SHOWN_BYTES
 from base.system.text import to_text
 from control.cluster import Cluster
 from control.language.grammar import Inspection
-from control.why.explain import format_key, format_value
+from control.why.explain import format_key, format_value, format_whole_value
 from vector_clock import Replica, VectorClock, Version, clock_of
 
 RESTART_MARKS = ("", "′", "″", "‴")
@@ -36,23 +34,23 @@ class NodeVersions(NamedTuple):
             ]
         return {"clock": clock_to_json(state.clock), "versions": versions}
 
-    def lines(self, with_timestamps: bool) -> Iterator[str]:
-        """Return the lines of text, which are formatted lazily."""
+    def chunks(self, with_timestamps: bool) -> Iterator[str]:
+        """Return the text, which is formatted lazily. A chunk is a line, or part of one with a whole value."""
         node_id, key, state, started = self
         notation = _Notation([*started, *(dot.replica for dot in state.clock.entries)], with_timestamps)
         of_key = "" if key is None else f" for {format_key(key)}"
-        lines: Iterator[str]
+        chunks: Iterator[str]
         if isinstance(state, SessionState):
-            lines = (f"{format_key(one)}: {notation.version(seen)}" for one, seen in sorted(state.versions.items()))
-            kind, nothing = "client", f"(it remembers no version{of_key})"
+            chunks = (f"{format_key(one)}: {notation.version(seen)}\n" for one, seen in sorted(state.versions.items()))
+            kind, nothing = "client", f"(it remembers no version{of_key})\n"
         else:
-            lines = _server_lines(state, notation, SHOWN_BYTES if key is None else MAX_VALUE)
-            kind, nothing = "server", f"(it holds no value{of_key})"
-        return chain([f"{kind} {node_id} has the clock {notation.clock(state.clock)}", next(lines, nothing)], lines)
+            chunks = _server_chunks(state, notation, with_whole_values=key is not None)
+            kind, nothing = "server", f"(it holds no value{of_key})\n"
+        return chain([f"{kind} {node_id} has the clock {notation.clock(state.clock)}\n", next(chunks, nothing)], chunks)
 
     def printed(self) -> list[bytes]:
         """Return what a script prints. That has no timestamps, since they differ between any two runs."""
-        return [f"{line}\n".encode() for line in self.lines(with_timestamps=False)]
+        return [chunk.encode() for chunk in self.chunks(with_timestamps=False)]
 
 
 def ask_versions(cluster: Cluster, request: Inspection) -> NodeVersions:
@@ -79,17 +77,21 @@ def _siblings(found: ServerChanges) -> list[BriefWrite]:
 # -- text --------------------------------------------------------------------------------------------------
 
 
-def _server_lines(found: ServerChanges, notation: _Notation, max_value_bytes: int) -> Iterator[str]:
-    for key, group in groupby(_siblings(found), lambda write: write.key):
-        winner, *losers = (
-            f"{format_value(write.value, max_value_bytes)}  {notation.version(write.version)}" for write in group
-        )
+def _server_chunks(found: ServerChanges, notation: _Notation, with_whole_values: bool) -> Iterator[str]:
+    def line(label: str, write: BriefWrite) -> Iterable[str]:
+        end = f"  {notation.version(write.version)}\n"
+        if with_whole_values:
+            return chain([label], format_whole_value(write.value), [end])
+        return [f"{label}{format_value(write.value)}{end}"]
+
+    for key, (winner, *losers) in groupby(_siblings(found), lambda write: write.key):
         if losers:
-            yield f"{format_key(key)}: a conflict of {len(losers) + 1} siblings"
-            yield f"  wins   {winner}"
-            yield from (f"  loses  {loser}" for loser in losers)
+            yield f"{format_key(key)}: a conflict of {len(losers) + 1} siblings\n"
+            yield from line("  wins   ", winner)
+            for loser in losers:
+                yield from line("  loses  ", loser)
         else:
-            yield f"{format_key(key)}: {winner}"
+            yield from line(f"{format_key(key)}: ", winner)
 
 
 class _Notation:

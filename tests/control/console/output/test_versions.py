@@ -1,6 +1,7 @@
 """The command `versions`, at the prompt, in a script and with `--json`."""
 
 import re
+import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -9,9 +10,38 @@ from support.programs import objects_of
 from support.terminal import CTRL_C, Terminal, freeze
 
 from base.diagnostics import tracing
+from base.formats.messages import SessionState
+from control.console.output.versions import NodeVersions
+from control.why.explain import CHUNK_BYTES, format_value, format_whole_value
 from scripts.dev.driver import run
+from vector_clock import Replica, VectorClock, Version
 
 CONFLICT = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 cart milk\nput 6 cart eggs\nstabilize\n"
+
+
+def test_keys_of_a_client_are_sorted() -> None:
+    version = Version(timestamp=1, server=0, incarnation=1, counter=1, past=VectorClock().pack())
+    state = SessionState(clock=VectorClock(), versions={b"b": version, b"a": version})
+    found = NodeVersions(5, None, state, [Replica(0, 1)])
+    assert found.printed()[1:] == [b"a: {S0: 1}\n", b"b: {S0: 1}\n"]
+    assert [one["key"] for one in found.to_json()["versions"]] == ["a", "b"]
+
+
+@pytest.mark.parametrize("value", [b"", b" a\tb", b"a\tb", b"a\n\x1b", b"\xff\x01", b"a\xe2\x82", "€😀".encode()])
+def test_whole_value_is_formatted_like_a_short_one(value: bytes) -> None:
+    assert "".join(format_whole_value(value)) == format_value(value)
+
+
+def test_whole_value_is_formatted_in_little_memory() -> None:
+    """The first chunk ends within the euro sign."""
+    value = b"x" * (CHUNK_BYTES - 1) + "€".encode() + b"x" * (30 * CHUNK_BYTES)
+    tracemalloc.start()
+    try:
+        length = sum(map(len, format_whole_value(value)))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert (length, peak < len(value) / 2) == (len(value) - 2, True)
 
 
 def test_at_the_prompt(tmp_path: Path) -> None:
