@@ -39,12 +39,30 @@ _APP = _INSTALLED_APP if os.path.isdir(_INSTALLED_APP) else _HERE
 """The directory that contains master.py."""
 
 
+@lru_cache
+def _load_module(*path: str) -> Any:
+    """Import one of our files that needs no others, without adding to `sys.path` or `sys.modules`."""
+    spec = importlib.util.spec_from_file_location(f"daadkvs_{path[-1][:-3]}", os.path.join(_APP, *path))
+    assert spec and spec.loader
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
 def main() -> NoReturn:
-    """Replace this process with the `daadkvs` command, which ignores PYTHONPATH and modules in the current folder."""
+    """Replace this process with the `daadkvs` command, which ignores PYTHONPATH and modules in the current folder.
+
+    A host such as pdb or a profiler must not be replaced, so there the command runs in this process.
+    """
+    environment, program = _load_module("base", "environment.py"), os.path.join(_APP, "scripts", "subcommands.py")
     if __name__ != "__main__":
         os.environ["DAADKVS_COMMAND"] = "daadkvs"  # shown by --help
+    if environment.is_hosted():
+        import runpy
+
+        runpy.run_path(program, run_name="__main__")  # raises SystemExit
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until the command can handle Ctrl-C
-    os.execv(sys.executable, [sys.executable, "-E", os.path.join(_APP, "scripts", "subcommands.py"), *sys.argv[1:]])
+    os.execv(sys.executable, [*environment.python_command(), program, *sys.argv[1:]])
 
 
 # Everything up to here must work in Python 3.8. The command then finds a newer one, or says that it needs one.
@@ -577,16 +595,6 @@ def _clean(script: bytes) -> bytes:
         raise DaadkvsError(str(error)) from None
 
 
-@lru_cache
-def _load_module(*path: str) -> Any:
-    """Import one of our files that needs no others, without adding to `sys.path` or `sys.modules`."""
-    spec = importlib.util.spec_from_file_location(f"daadkvs_{path[-1].removesuffix('.py')}", os.path.join(_APP, *path))
-    assert spec and spec.loader
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
 def _fits_on_line(key: bytes, value: bytes | None = None) -> bool:
     """Check whether the master would read exactly this key and value from a script line."""
     if not _LINE_KEY.fullmatch(key.decode("utf-8", "surrogateescape")):
@@ -675,10 +683,9 @@ def _program(*path: str) -> list[str]:
     """
     venv_python = os.path.join(_HERE, ".venv", "bin", "python")
     use_venv = _APP == _HERE and os.access(venv_python, os.X_OK) and os.path.exists(f"{_HERE}/.venv/ready")
-    if use_venv:
-        environment = _load_module("base", "environment.py")
-        use_venv = environment.venv_has(environment.PACKAGES)
-    return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
+    environment = _load_module("base", "environment.py")
+    python = venv_python if use_venv and environment.venv_has(environment.PACKAGES) else sys.executable or "python3"
+    return [*environment.python_command(python), os.path.join(_APP, *path)]
 
 
 def _child_environment() -> dict[str, str]:

@@ -276,6 +276,14 @@ def advice(missing: "Iterable[str]" = ()) -> str:
     return "run `make check` to add them to .venv"
 
 
+def python_command(python: "str | None" = None) -> "list[str]":
+    """Return the start of a command that runs one of our programs, by default with this interpreter.
+
+    -E ignores Python's environment variables. PYTHONNOUSERSITE is among them, so -s keeps the user's packages hidden.
+    """
+    return [python or sys.executable, "-E", *(["-s"] if sys.flags.no_user_site else [])]
+
+
 def _restart(python: str) -> "NoReturn":
     """Restart the program with `python -E`, blocking Ctrl-C until it calls `enter` again."""
     import _signal  # type: ignore[import-not-found]  # PYTHONPATH may still shadow `signal`
@@ -283,7 +291,7 @@ def _restart(python: str) -> "NoReturn":
     _signal.pthread_sigmask(_signal.SIG_BLOCK, [_signal.SIGINT])
     arguments = sys.orig_argv[1:] if hasattr(sys, "orig_argv") else sys.argv  # new in Python 3.10
     try:
-        os.execv(python, [python, "-E", *arguments])
+        os.execv(python, [*python_command(python), *arguments])
     except OSError as error:
         _fail(f"{python}: {error.strerror}; {advice()}")
 

@@ -135,7 +135,7 @@ def _check_folder(folder: Path, scripts: list[Path], name: str | None) -> None:
 def _run(folder: Path, options: list[str], printed_fd: int, history_fd: int) -> int:
     """Run the script in *folder* and return the master's exit status. Raises OSError."""
     recorded = [f"--history=/dev/fd/{history_fd}", f"--trace={folder / 'trace'}"]
-    command = [sys.executable, "-E", f"{ROOT}/master.py", *options, *recorded, "--", str(folder / "script")]
+    command = [*environment.python_command(), f"{ROOT}/master.py", *options, *recorded, "--", str(folder / "script")]
 
     def prepare_master() -> None:
         relay.prepare_child()

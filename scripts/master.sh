@@ -31,4 +31,4 @@ export DAADKVS_COMMAND="$0" # shown by --help
 export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-1}" # the GIL serializes threads, so one arena is enough
 # -E keeps PYTHONPATH and the like from changing what is run. SIGINT is blocked until the program can handle it, since a
 # Ctrl-C while Python itself starts would show a traceback. (If env cannot block it, `make` drops that option.)
-exec env --block-signal=INT "$python" -E "$program" "$@"
+exec env --block-signal=INT "$python" -E ${PYTHONNOUSERSITE:+-s} "$program" "$@"

@@ -49,7 +49,8 @@ def main() -> int:
     if sys.argv[1:2] == ["run"]:
         del sys.argv[1]
     os.environ.setdefault("DAADKVS_COMMAND", called())  # for the master's --help
-    gc.disable()  # as master.py does when it is the program
+    if not environment.is_hosted():
+        gc.disable()  # as master.py does when it is the program
     import master
 
     return master.main()

@@ -5,20 +5,26 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Iterator
+from contextlib import contextmanager
 
+from base import environment
 from base.diagnostics.debugging import BASIC_REPL
 from base.system.stop_signals import STOP_SIGNALS
 
 
-def run_and_restore(main: Callable[[], int]) -> int:
-    """Run *main*, and undo its changes to signal handlers, hooks, streams, the umask and the garbage collector."""
+@contextmanager
+def restored() -> Iterator[None]:
+    """In a host, undo the block's changes to signal handlers, hooks, streams, the umask and the garbage collector."""
+    if not environment.is_hosted():
+        yield
+        return
     handlers = {signum: signal.getsignal(signum) for signum in (*STOP_SIGNALS, signal.SIGCHLD)}
     hooks = sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
     blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
     had_basic_repl = bool(os.environ.get(BASIC_REPL))
     try:
-        return main()
+        yield
     finally:
         for signum, handler in handlers.items():
             signal.signal(signum, handler or signal.SIG_DFL)

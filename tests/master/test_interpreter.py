@@ -1,11 +1,14 @@
-"""Starting the master with an interpreter that lacks its packages."""
+"""Starting the master with an interpreter that lacks its packages, or has others."""
 
+import os
 import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from support.interpreters import small_environment
+from support.sources import copy_sources, edit
 
 from scripts.dev.driver import ROOT
 
@@ -23,6 +26,24 @@ def bare_python(*options: str) -> subprocess.CompletedProcess[bytes]:
 def test_system_python_finds_venv() -> None:
     done = bare_python()
     assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "arguments", [["master.py"], ["-m", "daadkvs"], ["-c", "import daadkvs; daadkvs.Run().close()"]]
+)
+def test_user_site_stays_hidden(arguments: list[str], tmp_path: Path) -> None:
+    """Each of these starts another interpreter with -E, which would ignore the variable."""
+    version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
+    python = small_environment(tmp_path / "env")
+    edit(tmp_path / "env/pyvenv.cfg", "include-system-site-packages = false", "include-system-site-packages = true")
+    copy_sources(tmp_path)  # without .venv, which the API would prefer
+    packages = tmp_path / "user/lib" / version / "site-packages"
+    packages.mkdir(parents=True)
+    (packages / "user.pth").write_text(f"import os; os.mkdir({str(tmp_path / 'loaded')!r})")
+    environment = os.environ | {"PYTHONUSERBASE": str(tmp_path / "user"), "PYTHONNOUSERSITE": "1"}
+    subprocess.run([python, *arguments], input=b"", cwd=tmp_path, env=environment, check=True)
+    assert not (tmp_path / "loaded").exists()
 
 
 def test_missing_packages() -> None:

@@ -12,7 +12,6 @@ import os
 import re
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -481,7 +480,7 @@ class Prompt:
         except OutputError as error:
             self._runner.error(f"report: {error}")
             return
-        command = [sys.executable, "-E", str(REPORT_SCRIPT), str(folder), "-o", str(page), "--open"]
+        command = [*environment.python_command(), str(REPORT_SCRIPT), str(folder), "-o", str(page), "--open"]
         with self._indicating_wait():
             result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         if self._interrupted:

@@ -6,7 +6,6 @@ no explanation. It is not about the student's run, so every report must say that
 """
 
 import subprocess
-import sys
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from base.diagnostics.tracing import TraceError, read_run
-from base.environment import ROOT
+from base.environment import ROOT, python_command
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline, StoreChange, TimelineWrite
@@ -43,7 +42,7 @@ def reference_timeline(case: Case) -> RunTimeline | None:
         with tempfile.TemporaryDirectory(prefix="daadkvs-grade-") as folder:
             trace = Path(folder, "trace")
             subprocess.run(
-                [sys.executable, "-E", MASTER_PROGRAM, "--no-pipeline", "--gossip-interval", "0", "--trace", trace],
+                [*python_command(), MASTER_PROGRAM, "--no-pipeline", "--gossip-interval", "0", "--trace", trace],
                 input=b"".join(line + b"\n" for line in lines),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,

@@ -22,7 +22,7 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from base.environment import ROOT, removed_variables
+from base.environment import ROOT, python_command, removed_variables
 from base.system.deadline import Deadline
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
@@ -245,7 +245,7 @@ class Workers:
     def _start_worker(self) -> int:
         ours, theirs = socket.socketpair()
         arguments = map(str, (ROOT, theirs.fileno(), os.getpid(), self.folder, self._config.short_folder))
-        command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
+        command = [*python_command(), "-P", "-c", _BOOTSTRAP, *arguments]
         variables = removed_variables | os.environ if self._config.inherit else None
         with ours, theirs:  # Our descriptor stays open until the stream is closed too.
             with deferred_signals():  # until the worker has its own handlers
