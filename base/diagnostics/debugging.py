@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
-from base.diagnostics import tagged_output
+from base.diagnostics import debuggers, tagged_output
 from base.formats.validation import is_rejection
 from base.formats.wal import StorageError
 
@@ -94,21 +94,16 @@ def report_bug(error: BaseException | None) -> None:
 def _is_bug(error: BaseException) -> bool:
     """Tell bugs from a lack of resources, quitting pdb, and a malformed message that may be from another machine."""
     is_shortage = isinstance(error, MemoryError | StorageError) or getattr(error, "errno", None) in SHORTAGES
-    is_exit = not isinstance(error, Exception) or type(error).__name__ == "BdbQuit"
+    is_exit = not isinstance(error, Exception) or debuggers.is_quit(error)
     return not (is_shortage or is_exit or (is_rejection(error) and not _is_local))
 
 
 # -- debuggers ---------------------------------------------------------------------------------------------
 
 
-def is_requested() -> bool:
-    """Return whether the user has set DAADKVS_DEBUG."""
-    return os.environ.get("DAADKVS_DEBUG", "") not in ("", "0")
-
-
 def suspends_timeouts() -> bool:
     """Return whether a process that doesn't answer may be waiting in a debugger."""
-    return is_prompting() or (_run_directory is not None and is_requested())
+    return is_prompting() or (_run_directory is not None and debuggers.is_requested())
 
 
 def is_prompting() -> bool:

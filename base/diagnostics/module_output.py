@@ -14,10 +14,9 @@ import stat
 import sys
 from collections.abc import Container, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
-from types import FrameType
 from typing import IO, Any
 
-from base.diagnostics import tagged_output
+from base.diagnostics import debuggers, tagged_output
 from base.system.descriptors import open_files
 
 _File = tuple[int, int]
@@ -29,20 +28,12 @@ _before_imports: set[_File] = set()
 _foreign: set[_File] = set()
 
 
-def is_under_pdb() -> bool:
-    """Return whether pdb runs this program, as with `python -m pdb`. It then needs the master's standard streams."""
-    frame: FrameType | None = sys._getframe()
-    while frame is not None and frame.f_globals.get("__name__") != "bdb":
-        frame = frame.f_back
-    return frame is not None
-
-
 @contextmanager
 def importing() -> Iterator[None]:
     """Tag what is printed within a block of imports. Whatever it leaves open is a module's, even a socket."""
     global _before_imports
     known = _before_imports = open_files()
-    stdout = sys.stdout if is_under_pdb() else tagged_output.stream
+    stdout = sys.stdout if debuggers.is_under_pdb() else tagged_output.stream
     try:
         with redirect_stdout(stdout), redirect_stderr(tagged_output.stream):
             yield

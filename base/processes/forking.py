@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
-from base.diagnostics import debugging, module_output, tagged_output
+from base.diagnostics import debuggers, debugging, module_output, tagged_output
 from base.rpc import addresses, interrupts, transport
 from base.system.descriptors import open_files, possible_descriptors
 from base.system.stop_signals import STOP_SIGNALS
@@ -54,7 +54,7 @@ def fork(
     With *new_session*, it leads its own session, and discards signals that reached its parent's group before that.
     """
     module_output.flush()  # or the child would write it again
-    known = open_files() if debugging.is_requested() else None
+    known = open_files() if debuggers.is_requested() else None
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, TERMINAL_SIGNALS)
     child = -1  # stays -1 if the fork fails
     try:

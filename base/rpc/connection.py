@@ -18,7 +18,7 @@ from typing import Any
 import rpyc
 from rpyc.core import brine, consts
 
-from base.diagnostics import debugging
+from base.diagnostics import debuggers, debugging
 from base.rpc.errors import MAX_ERROR_TEXT, CallError, RemoteError, ResourceLimitError, describe_error
 from base.rpc.service import Service
 from base.rpc.stream import Channel, SocketStream
@@ -95,6 +95,8 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         except EOFError, MemoryError:
             raise
         except Exception as error:  # RPyC's decoder raises many kinds
+            if debuggers.is_quit(error):
+                raise
             raise ProtocolError(str(error)) from error
         return True
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from base import environment
-from base.diagnostics import debugging, module_output, tagged_output
+from base.diagnostics import debuggers, debugging, module_output, tagged_output
 from base.formats.wal import StorageError
 from base.system.stop_signals import deferred_signals
 from control.cluster import Cluster, Commands
@@ -35,7 +35,7 @@ def run(commands: Commands, version: str) -> int:
     arguments = command_line.parse(version)
     environment.require_versions("rpyc", "msgpack")
     debugging.install_hooks()
-    if not module_output.is_under_pdb():
+    if not debuggers.is_under_pdb():
         sys.stdout = tagged_output.stream
         sys.stdin = sys.stdin if os.isatty(0) else debugging.NoInput()  # pdb must not read the script
     try:

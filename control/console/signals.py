@@ -5,7 +5,7 @@ import sys
 from types import FrameType
 from typing import NoReturn
 
-from base.diagnostics import debugging
+from base.diagnostics import debuggers
 from base.system.stop_signals import STOP_SIGNALS
 
 
@@ -36,7 +36,7 @@ def unraisable(details: sys.UnraisableHookArgs) -> None:
         signal.signal(signal.SIGALRM, lambda *_: stop(signum, None))
         # The timer repeats, because a signal that arrives just before a system call does not interrupt it.
         signal.setitimer(signal.ITIMER_REAL, 0.001, 0.05)
-    elif debugging.is_requested():
+    elif debuggers.is_requested():
         sys.__unraisablehook__(details)
 
 

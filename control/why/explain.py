@@ -135,7 +135,9 @@ def _is_last_writer_wins() -> bool:
     sample = Version(timestamp=10**18, server=0, incarnation=1, counter=1, past=VectorClock().pack())
     try:
         return bool(rank(sample)[0] == sample.timestamp)
-    except Exception:  # the original rule raises nothing
+    except Exception as error:  # the original rule raises nothing
+        if debuggers.is_quit(error):
+            raise
         return False
 
 

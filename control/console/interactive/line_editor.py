@@ -32,7 +32,7 @@ from prompt_toolkit.output.vt100 import Vt100_Output
 from prompt_toolkit.search import SearchDirection, accept_search, start_search, stop_search
 from prompt_toolkit.styles import Style
 
-from base.diagnostics import debugging
+from base.diagnostics import debuggers, debugging
 from base.system.stop_signals import STOP_SIGNALS
 from base.system.text import from_text, read_stream, split_lines, to_text
 from control.console.interactive.completion import Suggestion, hint, split
@@ -300,6 +300,14 @@ def _complete(buffer: Buffer) -> None:
         buffer.start_completion()
 
 
+def _report_while_typing(error: Exception) -> None:
+    """Report a bug without interrupting the line. Only pdb's request to quit is raised, by the call that reads it."""
+    if debuggers.is_quit(error):
+        get_app().exit(exception=error)
+    else:
+        debugging.report_bug(error)
+
+
 class _WordCompleter(Completer):
     """Completes words. Command names match in any letter case."""
 
@@ -310,8 +318,8 @@ class _WordCompleter(Completer):
         words, typed = split(document.text_before_cursor)
         try:
             suggested = self._suggest(words, typed)
-        except Exception as error:  # a bug here must not interrupt typing
-            debugging.report_bug(error)
+        except Exception as error:
+            _report_while_typing(error)
             return
         for word, note, has_more in suggested:
             if word.startswith(typed) or (not words and word.lower().startswith(typed.lower())):
@@ -337,8 +345,8 @@ class _HintProcessor(Processor):
         elif document.is_cursor_at_the_end and not app.is_done:
             try:
                 hints = hint(document.text)
-            except Exception as error:  # a bug here must not interrupt typing
-                debugging.report_bug(error)
+            except Exception as error:
+                _report_while_typing(error)
                 hints = []
             for text, current in hints:
                 fragments.append(("class:hint.current" if current else "class:hint", self._bracket(text)))

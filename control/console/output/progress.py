@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from base.diagnostics import debugging
+from base.diagnostics import debuggers, debugging
 from control.console.output import terminal
 from control.console.output.terminal import ERASE_LINE
 
@@ -55,6 +55,8 @@ class ProgressBar:
             try:
                 text = _format_bar(self._commands, min(position, self._size), self._size, now - self._started)
             except Exception as error:  # the script runs on without a bar
+                if debuggers.is_quit(error):
+                    raise
                 if not isinstance(error, ImportError):  # tqdm is optional
                     debugging.report_bug(error)
                 self.end()

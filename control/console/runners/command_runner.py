@@ -4,7 +4,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Literal
 
-from base.diagnostics import debugging, tracing
+from base.diagnostics import debuggers, debugging, tracing
 from base.formats.causes import OTHER, Cause
 from base.formats.commands import Command
 from base.formats.messages import CommandOutcome
@@ -239,7 +239,9 @@ class CommandRunner:
 
 
 def describe_internal_error(error: Exception) -> str:
-    """Describe an unexpected exception in one line, after printing its traceback."""
+    """Describe an unexpected exception in one line, after printing its traceback. Re-raises pdb's request to quit."""
+    if debuggers.is_quit(error):
+        raise error
     debugging.report_bug(error)
     if isinstance(error, MemoryError):
         return "out of memory"
