@@ -7,7 +7,7 @@
 # make check    run ruff, mypy (for Linux and macOS) and Biome
 # make lesson   run a random script, check its history and write lesson/report.html;
 #               ARGS="--operations 100 --kill-every 20" configures the script, SCRIPT=path (or -) replaces it
-# make checksums  allow batches for the store as it is now; any edit turns them off
+# make checksums  allow batches for a change that is meant to ship; a student never needs it
 # make pages    regenerate docs/lessons/ from examples/
 # make book     build the documentation site, book/index.html, which works offline
 # make plots    regenerate the charts in docs/ (several minutes)

@@ -1,6 +1,7 @@
 """Collect each NAME.txt under tests/commands/ as a test: piped into the master, it must print exactly NAME.out."""
 
 import os
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,10 +9,14 @@ from typing import NoReturn
 
 import pytest
 
+from control.batches import guard
 from scripts.dev.driver import ROOT, run
 
 COMMAND_FILES = sorted(path for path in ROOT.glob("tests/commands/[!.]*.txt") if path.with_suffix(".out").is_file())
 """The scripts of the pairs. One without its output fails its own test, and no other."""
+
+AS_A_USER = {guard.OVERRIDE: ""}
+"""A pair runs as ./master runs it: in batches only if the store is unedited."""
 
 GRADER_RULE = "get no warning or error from the grader"
 
@@ -40,6 +45,11 @@ def needs_test(path: Path) -> bool:
     return f"{path.stem}.txt" not in os.listdir(path.parent)  # not is_file(), because a Mac's disk ignores case
 
 
+def without_notice(stderr: str) -> str:
+    """Remove the line with which an edited store says that it runs no batches. That is not an error."""
+    return re.sub(r"(?m)^\[master] .*, so commands run one at a time .*\n", "", stderr)
+
+
 class CommandPair(pytest.File):
     def collect(self) -> Iterator[pytest.Item]:
         yield pytest.Function.from_parent(self, name="output", callobj=check_output)
@@ -51,6 +61,6 @@ def check_output(request: pytest.FixtureRequest) -> None:
         pytest.fail(f"no test uses {request.path}, because {script} is missing", pytrace=False)
     if not expected.is_file():
         pytest.fail(f"{expected} is missing; it holds the expected output", pytrace=False)
-    result = run(script.read_bytes())
+    result = run(script.read_bytes(), environment=AS_A_USER)
     assert result.stdout.splitlines(keepends=True) == expected.read_bytes().splitlines(keepends=True)
-    assert (result.stderr, result.status) == ("", 0)
+    assert (without_notice(result.stderr), result.status) == ("", 0)

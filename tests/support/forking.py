@@ -37,8 +37,8 @@ MASTER_MODULES = ("master", "server", "client", "watchdog")
 PROMPT_MODULES = ("control.console.interactive.prompt", "control.console.interactive.line_editor")
 
 FREE_VARIABLES = {
-    *("PYTEST_CURRENT_TEST", "DAADKVS_PATIENCE", "TMPDIR", "PATH", "HOME", "TERM", "COLUMNS", "LINES"),
-    *("NO_COLOR", "FORCE_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY"),
+    *("PYTEST_CURRENT_TEST", "DAADKVS_PATIENCE", "DAADKVS_FORCE_BATCHES", "TMPDIR", "PATH", "HOME", "TERM"),
+    *("COLUMNS", "LINES", "NO_COLOR", "FORCE_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY"),
 }
 """Environment variables that no preloaded module reads on import, so that each fork may have its own."""
 

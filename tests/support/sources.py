@@ -44,7 +44,8 @@ def copy_test_support(folder: Path) -> None:
 
 def refresh_checksums(folder: Path) -> None:
     """Make a copy count as unedited, whatever this checkout's user has changed (control/batches/guard.py)."""
-    subprocess.run([sys.executable, "-m", "scripts.dev.checksums"], cwd=folder, check=True)
+    program = "from scripts.dev import checksums; checksums.FILE.write_text(checksums.listing())"
+    subprocess.run([sys.executable, "-c", program], cwd=folder, check=True)
 
 
 def edit(file: Path, old: str, new: str) -> None:

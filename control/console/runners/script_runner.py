@@ -5,7 +5,8 @@ batch is collected while the cluster executes the current one, unless that chang
 explains why batches don't change the output. The lines of a discarded batch are put back into the script, and collected
 again.
 
-An edited store (control/batches/guard.py) runs as with --no-pipeline: no line is taken early, not even a join.
+If control/batches/guard.py rules batches out, the script runs as with --no-pipeline: no line is taken early, not even
+a join.
 """
 
 import os
@@ -87,9 +88,9 @@ class ScriptRunner:
         self._own_outputs = own_outputs
         self._format_line = line_formatter(1)
         self._planner: BatchPlanner
-        self._untold_edit = guard.find_edit() if runner.arguments.batching and not guard.is_overridden() else None
-        """The edit that rules out batches, until the user has been told of it."""
-        self._is_batching = runner.arguments.batching and not self._untold_edit
+        self._unreported_obstacle = guard.find_obstacle() if runner.arguments.batching else None
+        """What rules out batches, until the user has been told of it."""
+        self._is_batching = runner.arguments.batching and not self._unreported_obstacle
         cluster = runner.cluster
         cluster.hold_gossip()
         self._hold = GossipHold(lambda: cluster.gossip == "held", cluster.release_gossip, self._warn)
@@ -139,8 +140,14 @@ class ScriptRunner:
             commands = 0
             if pending is None:
                 script.reader.wait()
-                if self._untold_edit and _is_batch_waiting(script):
-                    self._tell_of_edit()
+            if self._is_batching and (obstacle := guard.find_new_obstacle()):
+                self._is_batching, self._unreported_obstacle = False, obstacle
+                if pending is not None:
+                    script.put_back(pending.source)
+                    pending = None
+            if pending is None:
+                if self._unreported_obstacle and _is_batch_waiting(script):
+                    self._report_obstacle()
                 may_batch = self._is_batching and script.reader.has_backlog()
                 if may_batch and not (commands := self._run_joins(script)):
                     pending = self._collect(script)
@@ -156,10 +163,10 @@ class ScriptRunner:
             if progress is not None:
                 progress.advance(commands, script.position)
 
-    def _tell_of_edit(self) -> None:
+    def _report_obstacle(self) -> None:
         """Say why the run is slow. A warning would change the history and the output of --json, so this is a print."""
-        say(f"[master] {self._untold_edit}, so commands run one at a time instead of in batches, which is slower")
-        self._untold_edit = None
+        obstacle, self._unreported_obstacle = self._unreported_obstacle, None
+        say(f"[master] {obstacle}, so commands run one at a time instead of in batches, which is slower")
 
     def _run_joins(self, script: Script) -> int:
         """Run the joins that are waiting, whose processes can start together. Return their number."""

@@ -2,7 +2,7 @@
 
 Batches exist only for speed, so a first reading can skip every folder that is named `batches`. This one has the logic
 of all three sides, without I/O. The master's calls are in control/batches/, and the others' in node/batches/.
-Only the unedited store uses batches (control/batches/guard.py).
+Only an ordinary run of the unedited store uses batches (control/batches/guard.py).
 
 Theory of operation
 -------------------

@@ -13,7 +13,6 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
@@ -58,6 +57,7 @@ import sys
 root, fd, parent, *temporary = sys.argv[1:]
 sys.path.insert(0, root)
 from tools.grading.running.workers import serve
+__name__ = "runpy"  # a master that is forked here has no wrapper, and may use batches (control/batches/guard.py)
 serve(int(fd), int(parent), temporary)
 """
 
