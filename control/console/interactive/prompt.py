@@ -12,7 +12,6 @@ import os
 import re
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -284,6 +283,7 @@ class Prompt:
     def _run_line(self, line: str) -> bool:
         """Run one line. Return False to leave the prompt."""
         self._line_number += 1
+        self._runner.attribute_errors_to("")  # and not to the last line of a paused script
         data = stripped(trim(from_text(line)))
         data = stripped(data.removeprefix(PROMPT.strip().encode()))  # copied examples include it
         if data.startswith(b"?"):
@@ -377,7 +377,7 @@ class Prompt:
         except grammar.CommandError as error:
             self._runner.error(f"versions: {error}")
         else:
-            for chunk in self._until_interrupted(f"{line}\n" for line in found.lines(with_timestamps=True)):
+            for chunk in self._until_interrupted(found.chunks(with_timestamps=True)):
                 self.show(chunk)
 
     def _why(self, line: str = "") -> None:
@@ -480,7 +480,7 @@ class Prompt:
         except OutputError as error:
             self._runner.error(f"report: {error}")
             return
-        command = [sys.executable, "-E", str(REPORT_SCRIPT), str(folder), "-o", str(page), "--open"]
+        command = [*environment.python_command(), str(REPORT_SCRIPT), str(folder), "-o", str(page), "--open"]
         with self._indicating_wait():
             result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         if self._interrupted:

@@ -13,7 +13,6 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
@@ -22,7 +21,7 @@ from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from base.environment import ROOT, removed_variables
+from base.environment import ROOT, python_command, removed_variables
 from base.system.deadline import Deadline
 from base.system.display import listed
 from base.system.process_table import HAS_PROC
@@ -58,6 +57,7 @@ import sys
 root, fd, parent, *temporary = sys.argv[1:]
 sys.path.insert(0, root)
 from tools.grading.running.workers import serve
+__name__ = "runpy"  # a master that is forked here has no wrapper, and may use batches (control/batches/guard.py)
 serve(int(fd), int(parent), temporary)
 """
 
@@ -245,7 +245,7 @@ class Workers:
     def _start_worker(self) -> int:
         ours, theirs = socket.socketpair()
         arguments = map(str, (ROOT, theirs.fileno(), os.getpid(), self.folder, self._config.short_folder))
-        command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
+        command = [*python_command(), "-P", "-c", _BOOTSTRAP, *arguments]
         variables = removed_variables | os.environ if self._config.inherit else None
         with ours, theirs:  # Our descriptor stays open until the stream is closed too.
             with deferred_signals():  # until the worker has its own handlers
