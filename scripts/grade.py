@@ -43,6 +43,7 @@ from tools.cli.shared import (
 )
 from tools.grading.grade import grade
 from tools.grading.grade_options import GradeOptions
+from tools.grading.intake.accounts import UnclearNamesError
 from tools.grading.intake.roster import RosterError
 from tools.grading.intake.submissions import SubmissionError
 from tools.grading.judging.suite import Suite, SuiteError, describe_unused_output, write_template
@@ -68,6 +69,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     for option in ("gradebook", "forget"):
         if getattr(options, option) and not is_file_path(arguments.csv):
             parser.error(f"--{option} needs --csv FILE, which keeps the marks of all runs")
+    if options.platform and not options.submissions:
+        parser.error("--platform needs --submissions")
     if options.column and not options.gradebook:
         parser.error("--column needs --gradebook")
     if options.roster:
@@ -83,7 +86,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     except signals.Stop as stop:
         show_progress("")
         return 128 + stop.signum
-    except (OutputError, SuiteError, RosterError, SubmissionError) as error:
+    except (OutputError, SuiteError, RosterError, SubmissionError, UnclearNamesError) as error:
         return fail(*error.args)
     except Exception as error:
         return fail(exit_message(error))
@@ -97,6 +100,7 @@ def _grade_options(arguments: argparse.Namespace) -> GradeOptions:
         master=arguments.master,
         submissions=arguments.submissions,
         roster=arguments.roster,
+        platform=arguments.platform,
         forget=arguments.forget,
         python=arguments.python,
         limits=Limits(memory=arguments.memory * MIB, processes=arguments.processes, output=arguments.output * MIB),
@@ -211,12 +215,17 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
         "a Canvas gradebook or a Moodle grading worksheet",
     )
     add(
+        "--platform",
+        choices=["canvas", "none"],
+        help="whether names like leeann_105_9006_master.py come from Canvas; needed only if a run asks for it",
+    )
+    add(
         "--forget",
         nargs="+",
         action="extend",
         default=[],
         metavar="NAME",
-        help="remove these submissions, or the hand marks of these former students, from the record of --csv",
+        help="remove these submissions, or the hand marks of these former students or rows, from the record of --csv",
     )
     add(
         "--python",

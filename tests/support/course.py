@@ -16,6 +16,7 @@ from support import record_runs
 from support.cases import case
 from support.grades import hand_in, zipped
 from support.record_runs import SCRIPT, Outcome, contents, rows_of
+from tools.grading.intake.accounts import UnclearNamesError
 
 TEST, EDITED_TEST = case(SCRIPT), case(b"joinServer 1\n" + SCRIPT)
 PATHS = {"csv": "marks.csv", "json": "marks.json", "tap": "marks.tap", "feedback": "pages", "gradebook": "upload.csv"}
@@ -64,10 +65,10 @@ def grade(paths: str = "in/*", outputs: str = "csv", test: Any = TEST, **options
 
 def refusal(*arguments: Any, **options: Any) -> str:
     before = contents(Path())
-    with pytest.raises(OutputError) as error:
+    with pytest.raises((OutputError, UnclearNamesError)) as error:
         grade(*arguments, **options)
     assert contents(Path()) == before
-    return str(error.value)
+    return "\n".join(error.value.args)
 
 
 def marks() -> dict[str, float | None]:

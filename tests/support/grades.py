@@ -19,7 +19,7 @@ import pytest
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
 from support import forking
-from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.accounts import PlatformOption, find_sources
 from tools.grading.intake.submissions import Submission
 from tools.grading.record.latest import named
 from tools.grading.record.recorded_submission import RecordedSubmission
@@ -76,9 +76,9 @@ def hand_in(folder: Path, files: Files, executable: bool = True) -> Path:
     return folder
 
 
-def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
+def find_submissions(paths: Sequence[Path], scratch: Path, platform: PlatformOption = None) -> list[Submission]:
     """Find the submissions at these paths, with the names that a first run gives them."""
-    return named([RecordedSubmission(source) for source, _ in find_sources(paths, scratch)])
+    return named([RecordedSubmission(source) for source, _ in find_sources(paths, scratch, platform=platform).found])
 
 
 def special_files(folder: Path) -> list[Path]:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.accounts import PlatformOption, find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.judging.case import Case
@@ -81,6 +81,7 @@ def run(
     is_class: bool = True,
     column: str | None = None,
     judge: Callable[[Submission, Case], RecordedResult] = judge,
+    platform: PlatformOption = None,
 ) -> Outcome:
     """Grade up to *finished* submissions, and call *meanwhile* before the *named* outputs are written."""
     top = Path(os.path.relpath(top))
@@ -93,7 +94,9 @@ def run(
     outputs = GradeOutputs(files, pages, stamp_of(top / "tests", [], [test]), is_class, [])
     with locked(outputs.csv, on_wait) if outputs.csv else nullcontext(), tempfile.TemporaryDirectory() as scratch:
         grading = GradingRun(outputs, [test], students, paths, forget)
-        sheet, due = grading.plan(find_sources(paths, Path(scratch), grading.sources(), students))
+        found, joined = find_sources(paths, Path(scratch), grading.sources(), students, platform)
+        grading.warnings += joined
+        sheet, due = grading.plan(found)
         grading.check(sheet)
         results = {position: judge(submission, test) for position, submission in enumerate(due[:finished])}
         printed = [*sheet.fill(reversed(results.items()))]

@@ -13,8 +13,10 @@ from control.console import signals
 from control.output_paths import can_write
 from tools.grading.execution.grader import Grader
 from tools.grading.grade_options import GradeOptions
-from tools.grading.intake.downloads import SubmissionSource, find_sources
+from tools.grading.intake.accounts import find_sources
+from tools.grading.intake.platforms import Platform
 from tools.grading.intake.roster import Roster, read_roster
+from tools.grading.intake.sources import SubmissionSource
 from tools.grading.intake.submissions import (
     Cause,
     Submission,
@@ -70,7 +72,7 @@ class Display(Protocol):
 def grade(options: GradeOptions, display: Display) -> int:
     """Grade, and return the exit status: 0 if everything was graded, 1 for a score that is too low, 2 for a problem.
 
-    Raises OutputError, SuiteError, RosterError, SubmissionError, GraderError or signals.Stop.
+    Raises OutputError, SuiteError, RosterError, SubmissionError, UnclearNamesError, GraderError or signals.Stop.
     """
     if not HAS_PROC:
         return _fail(
@@ -113,7 +115,8 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
         if options.submissions and options.isolate:
             workers.require_namespaces()
         if options.is_class:
-            found = find_sources(options.submissions, workers.folder, run.sources(), roster)
+            found, joined = find_sources(options.submissions, workers.folder, run.sources(), roster, options.platform)
+            run.warnings += joined
         else:
             found = [(SubmissionSource(Path("/", one.name)), one) for one in _prepare_command(options, suite, workers)]
         sheet, due = run.plan(found)
@@ -122,7 +125,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
         check_result_paths(options, suite, [page for page in pages if can_write(page, options.feedback)])
         run.check(sheet)
         submissions = _prepare_class(options, suite, workers, sheet, due, display) if options.submissions else due
-        ungraded = _errors(submissions, submissions, workers.folder)
+        ungraded = _errors(options, submissions, submissions, workers.folder)
         display.messages("error", ungraded)
         unmatched = (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched)
         display.messages("warning", unmatched)
@@ -137,7 +140,7 @@ def _grade_and_write(options: GradeOptions, suite: Suite, outputs: GradeOutputs,
             stopped = error
 
     finished = [submissions[at] for at in sorted(results)]
-    errors = _errors(finished, [results[at] for at in sorted(results)], workers.folder)
+    errors = _errors(options, finished, [results[at] for at in sorted(results)], workers.folder)
     display.messages("error", (error for error in errors if error not in ungraded))
     sheet, write_errors = run.finish(results, gradebook, display.progress)
     signals.install(signals.stop)
@@ -199,7 +202,10 @@ def _prepare_class(
 
 
 def _errors(
-    submissions: Sequence[Submission], findings: Sequence[Submission | RecordedResult], scratch: Path
+    options: GradeOptions,
+    submissions: Sequence[Submission],
+    findings: Sequence[Submission | RecordedResult],
+    scratch: Path,
 ) -> list[str]:
     """Describe the problems that are errors, with the paths that the teacher has given."""
 
@@ -207,7 +213,14 @@ def _errors(
         is_given_by_path = submission.origin and not submission.origin.is_relative_to(scratch)
         return submission.origin if is_given_by_path else submission.name
 
-    return errors_of(zip(map(label, submissions), findings, strict=True))
+    def with_hint(submission: Submission, found: Submission | RecordedResult) -> Submission | RecordedResult:
+        is_from_canvas = submission.account and submission.account.platform is not Platform.MOODLE
+        if found.cause is Cause.AMBIGUOUS and is_from_canvas and len(submission.parts) > 1 and not options.platform:
+            hint = "if students have named these files, and not Canvas, --platform none grades each of them alone"
+            return replace(found, problem=f"{found.problem}; {hint}")
+        return found
+
+    return errors_of(zip(map(label, submissions), map(with_hint, submissions, findings), strict=True))
 
 
 def _grade(

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from tools.grading.intake.accounts import PlatformOption
 from tools.grading.running.program import Limits
 
 
@@ -18,6 +19,7 @@ class GradeOptions:
     master: str | None
     submissions: Sequence[Path]
     roster: Path | None
+    platform: PlatformOption
     forget: Sequence[str]
     python: str | None
     limits: Limits

@@ -1,7 +1,8 @@
 """From the teacher's files to a command.
 
-downloads, platforms             split Canvas and Moodle downloads into submissions
-joining                          decides whether entries with similar names are one student's
+accounts                         turns the given paths into submissions; start reading here
+downloads, platforms             open Canvas and Moodle downloads, and parse the names in them
+assembly, sources                gather one student's uploads; say where a submission was found, and name it
 roster, owners                   read a class list, and decide whose each submission is
 submissions                      copies and builds a submission
 archives, locator                unpack it and find its program

@@ -7,6 +7,7 @@ Each submission is looked up in the class list, and the first rule that finds an
 | plain | any | the column submission: exactly, and then without letter case and archive suffix |
 | Canvas | from a Canvas download | the user id |
 | Moodle | from a Moodle download | the group's name as Moodle writes it; the participant number with the name |
+| Canvas | named like an upload, without an account | the id with the name |
 | Canvas, Moodle | from elsewhere | the group's name, a login, an email address or a name |
 | Canvas, Moodle | a folder into which an upload was unpacked | loosely: the id with the name |
 | Canvas, Moodle | any | loosely: the letters and digits of a group's name |
@@ -28,12 +29,12 @@ from tools.grading.intake.archives import SUFFIXES, stem
 from tools.grading.intake.locator import abbreviate
 from tools.grading.intake.platforms import (
     Account,
-    Evidence,
     Platform,
     canvas_name,
+    composed,
     moodle_name,
     moodle_team_names,
-    parse_upload,
+    readings,
 )
 from tools.grading.intake.roster import Roster, RosterKind, Student, normalise
 from tools.grading.intake.submissions import Submission
@@ -86,10 +87,10 @@ def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[St
     return {student: _decide(doubts, submissions) for student, doubts in candidates.items()}
 
 
-def listed_accounts(roster: Roster, accounts: Iterable[Account]) -> set[Account]:
-    """Select the accounts that a platform's export has, with their names."""
-    directory = _Directory(roster.kind, [*roster.students()])
-    return set(filter(directory.confirming, accounts))
+def exported_accounts(roster: Roster | None) -> set[Account]:
+    """Return each student of a Canvas export, as a download would name them."""
+    students = roster.students() if roster and roster.kind is RosterKind.CANVAS else ()
+    return {Account(canvas_name(student.name), student.id, Platform.CANVAS) for student in students}
 
 
 def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
@@ -138,7 +139,7 @@ class _Directory:
         self._by_key = _index(students, _keys)
         self._by_team = _index(students, lambda student: [normalise(student.team)])
         self._by_folder = _index(students, lambda student: map(_composed, moodle_team_names(student.team)))
-        self._by_canvas_name = _index(students, lambda student: [_composed(canvas_name(student.name))])
+        self._by_canvas_name = _index(students, lambda student: [canvas_name(student.name)])
         self._by_bare_team = _index(students, lambda student: [_bare(student.team)])
         self._by_bare_key = _index(students, lambda student: [student.id, _bare(student.name)])
         self._by_team_number = _index(students, lambda student: re.findall(r"[1-9]\d*", student.team))
@@ -149,24 +150,29 @@ class _Directory:
 
     def _exactly(self, submission: Submission) -> list[_Claim]:
         if submission.account:
-            return self._on_platform(submission.account)
-        return self._named(normalise(submission.name))
+            return self._on_platform(submission.account, submission.parts)
+        return self._confirmed(submission.parts) or self._named(normalise(submission.name))
 
-    def confirming(self, account: Account) -> list[_Claim]:
-        """List the students whose account this certainly is."""
-        return [claim for claim in self._on_platform(account) if not claim.doubt]
+    def _confirmed(self, names: Sequence[str]) -> list[_Claim]:
+        """List the students whose id and name are in these file names, which no run has taken for an account's."""
+        accounts = {upload.account for name in names for upload in readings(name)}
+        return [
+            claim
+            for account in accounts
+            for claim in self._on_platform(account, ())
+            if account.platform is Platform.MOODLE or claim.student in self._by_canvas_name[account.name]
+        ]
 
-    def _on_platform(self, account: Account) -> list[_Claim]:
+    def _on_platform(self, account: Account, parts: Sequence[str]) -> list[_Claim]:
         """List the students whose account this may be, if the class list comes from its platform."""
         if (self._kind, account.platform) == (RosterKind.CANVAS, Platform.CANVAS):
-            return self._on_canvas(account)
+            return self._on_canvas(account, parts)
         if (self._kind, account.platform) == (RosterKind.MOODLE, Platform.MOODLE):
             return self._on_moodle(account)
         return []
 
     def _loosely(self, submission: Submission) -> list[_Claim]:
-        unpacked = None if submission.account else parse_upload(submission.name)
-        if unpacked and (owners := self.confirming(unpacked.account)):
+        if not submission.account and (owners := self._confirmed([submission.name])):  # an unpacked upload
             return owners
         name = submission.account.name if submission.account else submission.name
         members = self._by_bare_team[_bare(name)]
@@ -184,10 +190,13 @@ class _Directory:
         claims = [_Claim(student, student.team) for student in members]
         return claims + [_Claim(student, student.row) for student in others if student not in members]
 
-    def _on_canvas(self, account: Account) -> list[_Claim]:
+    def _on_canvas(self, account: Account, parts: Sequence[str]) -> list[_Claim]:
         """Match by id. The name may be a group's, so it can only confirm or contradict the id."""
         students, named = self._by_id[account.id], self._by_canvas_name[_composed(account.name)]
-        id_suffices = account.id_is_certain and account.evidence > Evidence.NAME and not named
+        # Without the export, an earlier run may have read `team_101_102_9004_master.py` as the file of user 101.
+        last_readings = {upload.account for part in parts for upload in readings(part)[-1:]}
+        is_misread = account not in last_readings and any(self._by_id[other.id] for other in last_readings)
+        id_suffices = not named and not is_misread
         if id_suffices or any(student in named for student in students):
             return [_Claim(student, student.row) for student in students]
         doubt = f"the upload {account.name}_{account.id} has this student's id, but another name"
@@ -247,8 +256,8 @@ def _keys(student: Student) -> Iterable[str]:
 
 
 def _composed(name: str) -> str:
-    """Undo what unpacking on macOS, or saving a CSV file, may have done to a name."""
-    return unicodedata.normalize("NFC", name).strip()
+    """Also undo what saving a CSV file may have done to a name."""
+    return composed(name).strip()
 
 
 def _index[T](items: Iterable[T], keys: Callable[[T], Iterable[str]]) -> defaultdict[str, list[T]]:

@@ -7,18 +7,23 @@
 | Canvas, text or URL | `NAME_[LATE_]USERID_text.html`, `…_link.html` | the same |
 | Moodle | `NAME_ID_assignsubmission_PLUGIN/`, or `…_PLUGIN_FILE` | moodle, mod/assign/classes/downloader.php |
 
-Only the entry that ends in a slash is a folder, and Canvas's NAME has no capitals. People choose such names too, as in
-`hw_1_20260011_ann.zip`, so a name only suggests an account. `Evidence` says what else speaks for it.
+Only the entry that ends in a slash is a folder, and Canvas's NAME has no capitals. People choose names like Canvas's
+too, as in `hw_1_20260011_ann.zip`; accounts.py decides which of them count.
 
-In a group assignment, NAME is the group's. Canvas then gives the user id of one member. Moodle gives the group's id,
-which its grading worksheet doesn't show, and which is unrelated to the participant numbers there.
+In a group assignment, NAME is the group's. Canvas then gives the user id of one member, and may choose another for the
+next download (`representatives` in app/models/abstract_assignment.rb). If the members are graded individually, each has
+a copy under their own name, with the same file ids. Moodle gives the group's id, which its grading worksheet doesn't
+show, and which is unrelated to the participant numbers there.
+
+Canvas's file ids grow with each upload. Nothing in a Moodle download says which version is newer.
 """
 
 import re
 import unicodedata
-from collections import Counter
-from collections.abc import Collection
-from enum import Enum, IntEnum
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable
+from enum import Enum
+from pathlib import Path
 from typing import NamedTuple
 
 _CANVAS_FILE = r"((?P<file_id>\d{3,})_(?P<file>.+)|(text|link)\.html)"
@@ -42,34 +47,12 @@ class Platform(Enum):
     MOODLE = "Moodle"
 
 
-class Evidence(IntEnum):
-    """Why an account is believed to be a platform's, and not just the start of a name, from weakest to strongest."""
-
-    NAME = 0
-    """Nothing but the names of its entries."""
-    NEIGHBOURS = 1
-    """Its entries were given one by one beside those of other accounts, or an earlier run had such evidence.
-
-    A class whose students begin their names in different ways, such as `hw_1_…` and `cs_451_…`, looks the same.
-    """
-    DOWNLOAD = 2
-    """It lies beside other accounts in a folder or archive that was given whole, or the platform's export lists it."""
-
-
 class Account(NamedTuple):
     """A student or a team, as named in a bulk download."""
 
     name: str
     id: str
     platform: Platform
-    id_is_certain: bool = True
-    """False if the id may be the end of a group's name instead, as in `team_1_104_9004_master.py`."""
-    evidence: Evidence = Evidence.NAME
-
-    @property
-    def key(self) -> Account:
-        """The account as its entries name it, whatever else is known."""
-        return Account(self.name, self.id, self.platform)
 
 
 class Upload(NamedTuple):
@@ -79,7 +62,7 @@ class Upload(NamedTuple):
     file: str | None
     """The file's own name, "" for a folder of files, or None for online text."""
     file_id: int = 0
-    """Canvas only. Later uploads have larger ids."""
+    """Canvas only."""
     late: bool = False
 
     @property
@@ -88,51 +71,87 @@ class Upload(NamedTuple):
         return _UPLOAD_NUMBER.sub("", self.file or "") if self.file_id else self.file or ""
 
     @property
-    def has_second_reading(self) -> bool:
-        """Whether the file id could be the user id, because another number follows it."""
-        return bool(self.file_id and re.fullmatch(_CANVAS_FILE, self.file or ""))
+    def is_document(self) -> bool:
+        """Whether it is a report or the like, and can't be a student's program."""
+        return (self.file or "").lower().endswith(_DOCUMENTS)
 
 
-def parse_upload(name: str, is_folder: bool = False) -> Upload | None:
-    """Parse the name of a file or folder, or return None if neither platform would give it that name."""
+def readings(name: str, is_folder: bool = False) -> list[Upload]:
+    """Parse the name of a file or folder. The result is empty if neither platform would give it that name.
+
+    A Canvas name may have a second reading: `team_1_104_9004_master.py` is from `team` or from `team_1`.
+    """
     if match := _MOODLE.fullmatch(name):
-        if is_folder and match["file"]:
-            return None
         file = (match["file"] or "") if match["plugin"] == "file" else None
-        return Upload(Account(match["name"], match["id"] or "", Platform.MOODLE), file)
+        account = Account(composed(match["name"]), match["id"] or "", Platform.MOODLE)
+        return [] if is_folder and match["file"] else [Upload(account, file)]
     for pattern, platform in ((_ANONYMOUS, Platform.ANONYMOUS_CANVAS), (_CANVAS, Platform.CANVAS)):
         if (match := pattern.fullmatch(name)) and not is_folder and match["name"] == match["name"].lower():
-            account = Account(match["name"], match["id"], platform)
-            return Upload(account, match["file"], int(match["file_id"] or 0), bool(match["late"]))
-    return None
+            account = Account(composed(match["name"]), match["id"], platform)
+            first = Upload(account, match["file"], int(match["file_id"] or 0), bool(match["late"]))
+            rest = re.fullmatch(_CANVAS_FILE, first.file or "")
+            if not rest or first.late or platform is not Platform.CANVAS:
+                return [first]
+            team = Account(f"{account.name}_{account.id}", match["file_id"], platform)
+            return [first, Upload(team, rest["file"], int(rest["file_id"] or 0))]
+    return []
 
 
-def contradicted(uploads: Collection[Upload]) -> set[Account]:
-    """Return the accounts that one download can't have, because it gives each user id and file id only one name."""
-    names = Counter((account.platform, account.id) for account in {upload.account for upload in uploads})
-    files = Counter(file_id for file_id, _ in {(upload.file_id, upload.file) for upload in uploads} if file_id)
-    return {
-        upload.account
-        for upload in uploads
-        if names[upload.account.platform, upload.account.id] > 1 or files[upload.file_id] > 1
-    }
+class NameReader(NamedTuple):
+    """Parses names, and chooses between two readings with the help of the export and the record."""
+
+    known: Collection[Account] = ()
+    exported_ids: Collection[str] = ()
+
+    def read(self, paths: Iterable[Path], is_folder: Callable[[Path], bool]) -> dict[Path, Upload]:
+        """Return the uploads among the entries of one folder."""
+        parsed = {path: found for path in paths if (found := readings(path.name, is_folder(path)))}
+        clear = {found[0].account for found in parsed.values() if len(found) == 1}
+        ids_by_name = defaultdict(set)
+        for first, *_ in parsed.values():
+            ids_by_name[first.account.name].add(first.account.id)
+
+        def choose(first: Upload, second: Upload) -> Upload:
+            for accounts in (clear, self.known):
+                if (first.account in accounts) != (second.account in accounts):
+                    return first if first.account in accounts else second
+            for upload in (second, first):
+                if upload.account.id in self.exported_ids:
+                    return upload
+            is_team_number = len(first.account.id) <= 2 or len(ids_by_name[first.account.name]) > 1
+            return second if is_team_number else first
+
+        return {path: choose(*found) if len(found) > 1 else found[0] for path, found in parsed.items()}
 
 
-def accounts_of_a_class(uploads: Collection[Upload]) -> set[Account]:
-    """Return the accounts that could share a download, provided that they are those of several students.
+def reused_file_ids(uploads: Iterable[Upload]) -> set[tuple[Account, int]]:
+    """Find the numbers that can't be Canvas's file ids, like the year in `hw_1_2025_ann` and `hw_1_2025_bob`."""
+    files = {(upload.account, upload.file_id, upload.file) for upload in uploads if upload.file_id}
+    uses = Counter((account, file_id) for account, file_id, _ in files)
+    return {key for key, count in uses.items() if count > 1}
 
-    On Canvas their names must differ too, since `group_1_…` and `group_2_…` are hardly namesakes. An account with
-    nothing but documents shows no second student, because it may be the name of the first one's report.
-    """
-    accounts = {upload.account for upload in uploads} - contradicted(uploads)
-    authors = accounts & {upload.account for upload in uploads if not (upload.file or "").lower().endswith(_DOCUMENTS)}
-    students = {account.name if account.platform is Platform.CANVAS else account for account in authors}
-    return accounts if len(students) > 1 else set()
+
+def possible_accounts(uploads: Collection[Upload]) -> set[Account]:
+    """Return the accounts that one download could have. It gives no user id and no file id two names."""
+    accounts = {upload.account for upload in uploads} - {account for account, _ in reused_file_ids(uploads)}
+    names = Counter((account.platform, account.id) for account in accounts)
+    return {account for account in accounts if names[account.platform, account.id] == 1}
+
+
+def authors(uploads: Collection[Upload]) -> set[Account]:
+    """Return the possible accounts that have more than documents. The name of a report shows no further student."""
+    return possible_accounts(uploads) & {upload.account for upload in uploads if not upload.is_document}
+
+
+def composed(name: str) -> str:
+    """Undo what unpacking on macOS may have done to the accents in a name."""
+    return unicodedata.normalize("NFC", name)
 
 
 def canvas_name(name: str) -> str:
-    """Return a student's name as it appears in a Canvas download: `Lee, Ann` becomes `leeann`."""
-    return "".join(c for c in name.lower() if c.isalnum() or c == "_" or unicodedata.category(c).startswith("M"))
+    """Return a name as it appears in a Canvas download: `Lee, Ann` becomes `leeann`, and `a_1_b` becomes `a1b`."""
+    name = re.sub(r"_([0-9]+)_", r"\1", name).lower()
+    return composed("".join(c for c in name if c.isalnum() or c == "_" or unicodedata.category(c).startswith("M")))
 
 
 def moodle_name(name: str) -> str:

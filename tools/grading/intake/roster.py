@@ -170,6 +170,11 @@ def normalise(text: str) -> str:
     return " ".join(unicodedata.normalize("NFKC", text).casefold().split())
 
 
+def whole_number(cell: str) -> str:
+    """Restore an id that pandas has saved as `4101.0`, as it does if another cell of the column is empty."""
+    return cell.removesuffix(".0") if re.fullmatch(r"[0-9]+\.0", cell) else cell
+
+
 def _detect_encoding(data: bytes) -> str:
     """Return the name of a codec. Raises NotTextError."""
     for encoding in _UNICODE:
@@ -208,13 +213,13 @@ def _kind(columns: set[str]) -> RosterKind | None:
 
 
 def _student(kind: RosterKind, row: int, cells: Mapping[str, str]) -> Student | None:
-    logins = tuple(cells[column] for column in _LOGIN_COLUMNS if cells[column])
+    logins = tuple(whole_number(cells[column]) for column in _LOGIN_COLUMNS if cells[column])
     if kind is RosterKind.PLAIN:
         name = cells["name"] or cells["submission"]
-        return Student(row, name, cells["id"], logins, cells["submission"]) if name else None
+        return Student(row, name, whole_number(cells["id"]), logins, cells["submission"]) if name else None
     if kind is RosterKind.CANVAS:
         name = cells["student"] or f"{cells['lastname']}, {cells['firstname']}"
-        return Student(row, name, cells["id"], logins) if cells["id"] else None
+        return Student(row, name, whole_number(cells["id"]), logins) if cells["id"] else None
     if number := re.fullmatch(r"\D*(\d+)", cells["identifier"]):
         name, status = cells["full name"] or cells["identifier"], tuple(filter(None, cells["status"].split(" - ")))
         student = Student(row, name, number[1], logins, team=cells["group"], status=status)

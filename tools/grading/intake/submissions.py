@@ -78,8 +78,6 @@ class Cause(Enum):
     """The run hasn't graded the submission yet, or was stopped first."""
     OUTDATED = auto()
     """The submission had a mark, but the tests have changed."""
-    SPLIT = auto()
-    """The submission was made of several paths, which a later run has not taken for one student's work."""
 
 
 class SubmissionError(Exception):
@@ -104,7 +102,7 @@ class Submission:
     """Other names by which a class list or tests.toml may refer to it."""
     account: Account | None = None
     parts: tuple[str, ...] = ()
-    """The names of its entries, if several were given one by one."""
+    """The names of its entries, if they are named like uploads."""
 
     folder: Path | None = None
     """The prepared files, of which each run gets a copy. None means an empty folder."""
@@ -124,8 +122,6 @@ class Submission:
     """Those of the `notes` that are for the teacher."""
     doubts: tuple[str, ...] = ()
     """Reasons to think that other files were meant. The teacher should check them, and they count if a test fails."""
-    cautions: tuple[str, ...] = ()
-    """What else the teacher should check. They never withhold the mark."""
     guess: str = ""
     """The note about which program was used, if none had an expected name."""
     built: str = ""

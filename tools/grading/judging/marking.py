@@ -98,8 +98,6 @@ class Difference(NamedTuple):
     """This and the next two fields count the items that the lists above leave out."""
     more_why: int = 0
     more_unmatched: int = 0
-    rivals: tuple[int, ...] = ()
-    """Only in records of 0.11.0 and earlier: other script lines whose answers may be the wrong one instead."""
     reasons: tuple[str, ...] = ()
     """How a correct run arrives at the expected answer."""
     more_reasons: int = 0
@@ -134,8 +132,6 @@ class Mark(NamedTuple):
     """A pattern under which the failed run would be correct."""
     sole_fault: str = ""
     """If every answer is correct but the run earns no points: the notes that say why."""
-    startup_error: str = ""
-    """Only in records of 0.11.0 and earlier: the notes about stderr, if the program failed before it printed."""
     environment_cause: str = ""
     """The note about a failure that the grading machine may have caused."""
     forked: bool = False
@@ -156,7 +152,7 @@ class Mark(NamedTuple):
     @property
     def is_closest_match(self) -> bool:
         """Whether the quoted answers are those that score best, and need not be what their commands printed."""
-        return self.alignment >= Alignment.AMBIGUOUS or any(difference.rivals for difference in self.differences)
+        return self.alignment >= Alignment.AMBIGUOUS
 
     @property
     def share(self) -> float:

@@ -8,6 +8,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from base.system.display import listed, printable
+from tools.grading.intake.locator import abbreviate
+from tools.grading.intake.owners import exported_accounts
+from tools.grading.intake.platforms import Platform
 from tools.grading.intake.submissions import Cause, Fault
 from tools.grading.record.marksheet import Marksheet, Row, is_draft
 from tools.grading.record.record import RowKey
@@ -46,6 +49,7 @@ class AttentionList:
         self._about_many_works: list[str] = []
         self._note_superseded_work()
         self._note_work_that_is_gone()
+        self._note_repeated_names()
 
     def entries(self) -> Iterator[str]:
         """Yield the entries: the rows without a mark, the class's problems, the other rows, and unused hand marks."""
@@ -60,8 +64,13 @@ class AttentionList:
         yield from self._about_class()
         yield from _merged(marked)
         for label, mark in self._sheet.orphans.items():
-            cause = f"the hand mark {mark.score:g} for the {mark.subject.student} is in no output"
-            yield f"{cause}, because no row has it; correct the class list, or remove it with {_forget(label)}"
+            if mark.subject.student:
+                cause = f"for the {mark.subject.student} is in no output, because no row has it"
+                remedy = "correct the class list, or"
+            else:
+                cause = f"of the former row {mark.subject.name} is in no output, because that row was joined or divided"
+                remedy = "type it into the right row if it still applies, and"
+            yield f"the hand mark {mark.score:g} {cause}; {remedy} remove it with {_forget(label)}"
 
     def _about_class(self) -> Iterator[str]:
         roster, gradebook = self._sheet.roster, self._sheet.gradebook
@@ -178,10 +187,13 @@ class AttentionList:
                 continue
             successor = counting[self._sheet.superseded[work.id]]
             old, new = self._names[work.id], self._names[successor.id]
-            cause = f"{new} counts instead of {old}, which was first given earlier"
-            has_changed = work.changed >= successor.since or self._digest_now(work) != work.digest
-            if has_changed:
-                cause += " but has changed"
+            has_changed = self._digest_now(work) != work.digest
+            if work.source.named_accounts or successor.source.named_accounts:
+                cause = f"{new} counts instead of {old}, because it was the last to change in the record"
+                cause += f", but the files of {old} have changed since" * has_changed
+            else:
+                cause = f"{new} counts instead of {old}, which was first given earlier"
+                cause += " but has changed" * (has_changed or work.changed >= successor.since)
             remedy = f"to choose, stop giving one of them, and remove it with {_forget(new)} or {_forget(old)}"
             self._about_work[successor.id].append(f"{cause}; {remedy}")
 
@@ -190,7 +202,8 @@ class AttentionList:
         by_place = defaultdict(list)
         for work in record.works:
             if work.time != record.time and work.is_gone:
-                place = "" if work.source.is_whole else f" in {os.path.relpath(work.source.path)}"
+                is_in_download = work.source.account and work.source.path not in work.source.parts
+                place = f" in {os.path.relpath(work.source.path)}" if is_in_download else ""
                 by_place[place].append(work)
         for place, works in by_place.items():
             if len(works) >= _MANY:
@@ -201,6 +214,26 @@ class AttentionList:
                 for work in works:
                     counting = self._sheet.superseded.get(work.id, work.id)
                     self._about_work[counting].append(self._describe_gone(work))
+
+    def _note_repeated_names(self) -> None:
+        """List the rows that may be one group, and those of one account, which release 0.13.0 could leave."""
+        exported, by_name = exported_accounts(self._sheet.roster), defaultdict(list)
+        for work in self._sheet.works:
+            for account in work.source.named_accounts:
+                may_be_group = account.platform is Platform.CANVAS and account not in exported
+                by_name[account.name if may_be_group else account].append((work, account))
+        for name, alike in by_name.items():
+            works, accounts = zip(*alike, strict=True)
+            rows = abbreviate([self._names[work.id] for work in works])
+            has_account = any(work.source.account for work in works)
+            has_arrived_late = min(work.since for work in works) < self._sheet.record.time in {w.since for w in works}
+            if len({*accounts}) > 1 and name and (has_account or has_arrived_late):
+                cause = f"the rows {rows} may be one group, which Canvas has filed under different members"
+                self._about_many_works.append(f"{cause}; if so, remove the older one with --forget NAME")
+            elif len(works) > 1 and name and has_account:
+                self._about_many_works.append(
+                    f"the rows {rows} have one account; grade the whole download to join them"
+                )
 
     def _describe_gone(self, work: RecordedSubmission) -> str:
         name, cases = self._names[work.id], self._sheet.cases

@@ -2,15 +2,16 @@
 
 import os
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from control.output_paths import OutputError
-from tools.grading.intake.downloads import SubmissionSource
 from tools.grading.intake.locator import abbreviate
+from tools.grading.intake.owners import exported_accounts
 from tools.grading.intake.roster import Roster
+from tools.grading.intake.sources import SubmissionSource
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.record.csv_edits import with_edits
@@ -28,7 +29,7 @@ from tools.grading.record.record_file import (
 )
 from tools.grading.record.record_version_1 import copies_of, migrate
 from tools.grading.record.recorded_submission import RecordedResult, RecordedSubmission, digest_of, identify
-from tools.grading.record.succession import is_guessed_successor
+from tools.grading.record.succession import Succession
 from tools.grading.results.gradebook import Gradebook
 
 
@@ -61,9 +62,9 @@ class GradingRun:
         # and they show that their outputs were made from a record.
         self._record_copies = {path: copies for path in self._result_paths if (copies := copies_of([path]))}
         self.warnings: list[str] = []
-        """What `finish` has removed or set aside without being asked to."""
-        self._works: list[RecordedSubmission] = []  # what this run was given
-        self._due: list[int] = []  # their indexes, in the order in which they are graded
+        """What the run has skipped, removed or set aside without being asked to."""
+        self._succession: Succession  # set by `plan`
+        self._due: list[int] = []  # the positions of the submissions, in the order in which they are graded
 
     def _load(self, csv: Path) -> ClassRecord:
         """Read the record of the CSV file, or start a new one.
@@ -94,7 +95,8 @@ class GradingRun:
         files = {copy for copies in self._record_copies.values() for copy in copies}
         for path in self._result_paths:
             files.update([path, record_path(path)], records_set_aside(path), path.glob("*.html"))
-        earlier = {path for work in self._stored.works for path in (work.source.path, *work.source.parts)}
+        earlier = {work.source.path for work in self._stored.works}
+        earlier |= {part for work in self._stored.works for part in work.source.parts if part.parent not in earlier}
         return [*filter(os.path.isfile, sorted(files)), *filter(os.path.exists, earlier)]
 
     def plan(self, found: Sequence[tuple[SubmissionSource, Submission]]) -> tuple[Marksheet, list[Submission]]:
@@ -102,19 +104,23 @@ class GradingRun:
 
         Raises OutputError.
         """
-        self._works = [identify(source, submission, self._result_paths, self._time) for source, submission in found]
+        works = [identify(*one, self._result_paths, self._time, at) for at, one in enumerate(found)]
+        remaining = self._without_forgotten(self._stored)
+        self._succession = Succession(remaining, works, self._given, exported_accounts(self._roster))
+        counting = {(work.source.address, work.source.account) for work in self._succession.works.values()}
         for work in self._forgotten:
-            if any(work.address == new.address for new in self._works):
+            if (work.source.address, work.source.account) in counting:
                 raise OutputError(f"--forget: {os.path.relpath(work.source.path)} is also given with --submissions")
+        self.warnings += self._succession.warnings
         self._at_start = self._edited()
         sheet = self._sheet(self._at_start)
-        positions = {(source.path, source.account): at for at, (source, _) in enumerate(found)}
+        positions = {(work.source.path, work.source.account): at for at, work in self._succession.works.items()}
         due = []
         for index in sheet.due():
             source, named = sheet.works[index].source, sheet.submissions[index]
             at = positions[source.path, source.account]
             self._due.append(at)
-            due.append(replace(found[at][1], name=named.name, aliases=named.aliases))
+            due.append(replace(found[at][1], name=named.name, aliases=named.aliases, parts=named.parts))
         return sheet, due
 
     def check(self, sheet: Marksheet) -> None:
@@ -141,9 +147,10 @@ class GradingRun:
 
         Grading takes long, so the teacher's changes are read again. Raises OutputError if an old record can't be kept.
         """
+        works = self._succession.works
         for position, result in results.items():
             at = self._due[position]
-            self._works[at] = replace(self._works[at], result=result)
+            works[at] = replace(works[at], result=result)
         refusals: dict[Path, Sequence[str]] = {}
         try:
             sheet = self._sheet(self._edited())
@@ -158,19 +165,11 @@ class GradingRun:
             sheet.fill_in(gradebook)
         self._set_aside_abandoned_record()
         errors = self._outputs.write_files(sheet, refusals, progress)
-        self.warnings += self._describe_lost_rows(sheet.record)
+        remedy = "grade any work that it had too"
+        for name in self._succession.removed_rows(sheet.record):
+            self.warnings.append(f"the row {name} was removed, because it was not one submission; {remedy}")
         refused = [line for lines in refusals.values() for line in lines]
         return sheet, self._migration_errors + refused + errors
-
-    def _describe_lost_rows(self, record: ClassRecord) -> Iterator[str]:
-        """Name the earlier submissions that a *record* no longer has, or has replaced on weak evidence."""
-        works, old_names, names = {work.id: work for work in record.works}, self._stored.names(), record.names()
-        for old in self._stored.works:
-            name, new = old_names[old.id], works.get(old.id)
-            if not new and old not in self._forgotten:
-                yield f"the row {name} was removed, because it was not one submission; grade any work that it had too"
-            elif new and is_guessed_successor(old, new):
-                yield f"{names[new.id]} has replaced {name}, because their names show the same account"
 
     def _set_aside_abandoned_record(self) -> None:
         """Keep a record whose outputs are all gone, since the CSV file may have been deleted by mistake.
@@ -203,7 +202,7 @@ class GradingRun:
 
     def current_digest(self, work: RecordedSubmission) -> str:
         """Return the digest of a submission's files as they are now, if that can be told without a download."""
-        is_readable = not work.source.account and os.path.exists(work.source.path)
+        is_readable = not work.source.named_accounts and os.path.exists(work.source.path)
         if not is_readable:
             return work.digest
         return digest_of(work.source.path, self._result_paths)
@@ -218,11 +217,13 @@ class GradingRun:
             return replace(self._stored, tables=())
         return with_edits(self._stored, csv, self._time)
 
+    def _without_forgotten(self, record: ClassRecord) -> ClassRecord:
+        return replace(record, works=tuple(work for work in record.works if work not in self._forgotten))
+
     def _sheet(self, record: ClassRecord) -> Marksheet:
         """Add this run's work to a record, remove what it forgets, and return the sheet. Raises OutputError."""
-        works = tuple(work for work in record.works if work not in self._forgotten)
-        record = replace(record, time=self._time, works=works).with_suite(self._outputs.suite)
-        sheet = Marksheet(record.with_works(self._works, self._given), self._cases, self._roster)
+        record = replace(self._without_forgotten(record), time=self._time).with_suite(self._outputs.suite)
+        sheet = Marksheet(self._succession.applied_to(record), self._cases, self._roster)
         unwanted = [sheet.orphan_named(name) for name in self._forgotten_marks]
         if self._roster:  # Only a class list shows that a student has left.
             ids = {work.id for work in self._forgotten}

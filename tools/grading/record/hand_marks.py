@@ -8,6 +8,7 @@ stays with the work only if nobody else has a claim to it, as when a name was co
 from collections.abc import Mapping, Sequence
 
 from tools.grading.record.record import ClassRecord, HandMark, RowKey
+from tools.grading.record.recorded_submission import RecordedSubmission
 from tools.grading.record.student_keys import KeyKind, StudentKey
 
 
@@ -21,13 +22,14 @@ def assign_hand_marks(
 
     *by_student* has the index for each of the `student_keys`, and *by_work* the indexes for each submission's id.
     """
-    assigned, orphans = {}, {}
+    assigned: dict[int, HandMark] = {}
+    orphans: dict[StudentKey | str, HandMark] = {}
     for mark in record.hand_marks:  # A later mark replaces an earlier one.
         key = mark.subject
         own_row = by_student.get(key.student) if key.student else None
         indexes = _rows_of(key, own_row, by_work.get(key.work, []), rows, record)
-        if not indexes and key.student:
-            orphans[key.student] = mark
+        if not indexes and (key.student or key.name):
+            orphans[key.student or key.name] = mark
         for at in indexes:
             if rows[at].student:
                 # The mark passes to this student, and still refers to the files that it was given for.
@@ -38,12 +40,50 @@ def assign_hand_marks(
     return marks, [mark for mark in orphans.values() if mark.score is not None]
 
 
+def join_hand_marks(
+    marks: Sequence[HandMark], rows: Sequence[RecordedSubmission], joined: RecordedSubmission, names: Mapping[str, str]
+) -> tuple[HandMark, ...]:
+    """Return the hand marks after several *rows* have become one. *names* has the name of each row, by its id.
+
+    A mark without a student passes to the new row only if it was given for the same files, and no other contradicts it.
+    """
+    ids = {row.id for row in rows}
+    latest = {(mark.subject.work, mark.subject.student): mark for mark in marks}.values()
+    # A student whose work was in doubt had a row without any.
+    rivals = [mark for mark in latest if mark.subject.work in ids or (mark.subject.student and not mark.subject.work)]
+    is_disputed = len({mark.score for mark in rivals} - {None}) > 1
+    unclear = {row.id: names[row.id] for row in rows if is_disputed or row.digest != joined.digest}
+
+    def is_in_force(mark: HandMark) -> bool:
+        """Check that a mark wasn't changed or emptied. Emptying one row must not empty the joined one."""
+        is_on_row = mark.subject.work in ids and not mark.subject.student
+        return not is_on_row or (mark in rivals and mark.score is not None)
+
+    return tuple(
+        mark._replace(subject=mark.subject._replace(work=joined.id)) if mark.subject.work in ids else mark
+        for mark in detach([mark for mark in marks if is_in_force(mark)], unclear)
+    )
+
+
+def detach(marks: Sequence[HandMark], names: Mapping[str, str]) -> tuple[HandMark, ...]:
+    """Keep the marks of rows that are gone, but give them to no other row. *names* has those rows' names, by their ids.
+
+    A mark that has a student stays that student's.
+    """
+    return tuple(
+        mark._replace(subject=RowKey(work="", digest="", name=names[mark.subject.work]))
+        if mark.subject.work in names and not mark.subject.student
+        else mark
+        for mark in marks
+    )
+
+
 def _rows_of(
     key: RowKey, own_row: int | None, same_work: Sequence[int], rows: Sequence[RowKey], record: ClassRecord
 ) -> Sequence[int]:
     """Find the rows that get a hand mark, given the row of its student and the rows of its work."""
     if not key.student:
-        return same_work
+        return same_work if key.work else []
     if own_row is None:
         return _with_same_name(key, same_work, rows) or _with_no_other_claim(key, same_work, rows, record)
     if key.ends_with_team and own_row not in same_work:

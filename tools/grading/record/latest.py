@@ -1,11 +1,11 @@
 """Relates the work in a record to a class list that may have changed since it was graded."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from tools.grading.intake.downloads import names_of
 from tools.grading.intake.owners import match_students
 from tools.grading.intake.roster import Roster
+from tools.grading.intake.sources import names_of
 from tools.grading.intake.submissions import Submission
 from tools.grading.record.recorded_submission import RecordedSubmission
 
@@ -24,17 +24,17 @@ def named(works: Sequence[RecordedSubmission]) -> list[Submission]:
 def latest_works(
     works: Sequence[RecordedSubmission], roster: Roster | None
 ) -> tuple[list[RecordedSubmission], dict[str, str]]:
-    """Leave out the work whose students have another that was first given later, such as `late/ann.zip`.
+    """Leave out the work whose students have later work, such as `late/ann.zip`.
 
     Only a class list can tell that from a namesake's. Also map the id of the work that is left out to its successor's.
     """
     if not roster:
         return list(works), {}
-    ages = [(work.since, work.time) for work in works]  # Of two that arrived together, the teacher can choose one.
     successors: dict[int, int] = {}
     needed: set[int | None] = set()  # by any student, so a team's work may stay although one member has later work
     for match in match_students(roster, _named_alike(works)).values():
-        oldest_first = sorted(match.candidates, key=lambda index: ages[index])
+        ages = _ages({index: works[index] for index in match.candidates})
+        oldest_first = sorted(ages, key=lambda index: ages[index])
         has_latest = match.has_several and ages[oldest_first[-2]] < ages[oldest_first[-1]]
         if has_latest:
             *earlier, last = oldest_first
@@ -44,11 +44,21 @@ def latest_works(
             needed.update(match.candidates, [match.submission])
 
     latest, superseded = dict(enumerate(works)), {}
-    for old in sorted(successors.keys() - needed, key=lambda index: ages[index], reverse=True):
+    for old in sorted(successors.keys() - needed, key=lambda index: works[index].last_change, reverse=True):
         new = successors[old]
         latest[new] = latest[new].keeping(latest.pop(old))
         superseded[works[old].id] = works[new].id
     return list(latest.values()), superseded
+
+
+def _ages(works: Mapping[int, RecordedSubmission]) -> dict[int, tuple[int, ...]]:
+    """Return what orders one student's submissions: their last change if one is an upload, or else their arrival.
+
+    If two without an account have arrived together, the teacher can choose one by giving it again.
+    """
+    if any(work.source.named_accounts for work in works.values()):
+        return {index: (*work.last_change, work.time) for index, work in works.items()}
+    return {index: (work.since, work.time) for index, work in works.items()}
 
 
 def _named_alike(works: Sequence[RecordedSubmission]) -> list[Submission]:

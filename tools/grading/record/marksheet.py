@@ -72,7 +72,7 @@ class Marksheet:
         self.keys: list[RowKey] = []
         """What each row is about."""
         self.orphans = _by_label(self._assign_hand_marks(), record.names().values())
-        """The hand marks whose students have no row, by what `--forget` calls them."""
+        """The hand marks that have no row, by what `--forget` calls them."""
         self.gradebook: Gradebook | None = None
         """The upload. It is dropped if it can't be written, so that nothing announces it."""
 
@@ -141,7 +141,7 @@ class Marksheet:
 
     def orphan_named(self, name: str) -> HandMark:
         """Find the hand mark that `--forget` means, if no submission has that name. Raises OutputError."""
-        found = [mark for mark in self.orphans.values() if name in (mark.subject.name, str(mark.subject.student))]
+        found = [mark for mark in self.orphans.values() if name in (mark.subject.name, _label_of(mark))]
         if len(found) != 1:
             known = abbreviate([*self.orphans, *self.record.names().values()]) or "none"
             raise OutputError(f"--forget: the record has no submission or former student {name!r}; it has {known}")
@@ -285,8 +285,12 @@ def _by_label(marks: Sequence[HandMark], submissions: Iterable[str]) -> dict[str
     for mark in marks:
         name = mark.subject.name
         is_unique = bool(name) and counts[name] == 1
-        labelled[name if is_unique else str(mark.subject.student)] = mark
+        labelled[name if is_unique else _label_of(mark)] = mark
     return labelled
+
+
+def _label_of(mark: HandMark) -> str:
+    return str(mark.subject.student or f"former row {mark.subject.name}")
 
 
 def _may_have_work(student: Student) -> bool:

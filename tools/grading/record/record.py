@@ -21,13 +21,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from base.system.text import to_text
-from tools.grading.intake.downloads import names_of
+from tools.grading.intake.sources import names_of
 from tools.grading.intake.submissions import Cause
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.record.recorded_submission import RecordedSubmission, in_doubt
 from tools.grading.record.student_keys import StudentKey
-from tools.grading.record.succession import after_splitting, predecessors
 from tools.grading.results.gradebook import EnteredGrade
 
 _OUTDATED = in_doubt("the tests have changed since it was graded", Cause.OUTDATED)
@@ -69,7 +68,7 @@ class RowKey(NamedTuple):
     student: StudentKey | None = None
     """The first of the student's keys, if the row has a student."""
     name: str = ""
-    """The student's name."""
+    """The student's name. For a hand mark without a student whose row is gone, the name of that row."""
     is_shared: bool = False
     """Whether the work is a team's."""
 
@@ -142,8 +141,8 @@ class ClassRecord:
         """Find the submission that `--forget` means by a name or a path."""
         names, path = self.names(), Path(os.path.abspath(name))
         found = [work for work in self.works if names[work.id] == name]
-        found += [work for work in self.works if work.source.path == path and work.source.is_whole]
-        return next(iter(found), None)
+        found = found or [work for work in self.works if work.source.path == path]
+        return found[0] if len(found) == 1 else None
 
     def with_outputs(self, files: Iterable[WrittenFile]) -> ClassRecord:
         """Add outputs, or replace those with the same paths."""
@@ -159,53 +158,3 @@ class ClassRecord:
             if work.judged:
                 works[at] = replace(work, result=_OUTDATED, kept=None)
         return replace(self, suite=suite, works=tuple(works))
-
-    def with_works(self, works: Sequence[RecordedSubmission], given: Collection[Path]) -> ClassRecord:
-        """Add the work that a run has found at the absolute paths *given*, in place of its earlier versions."""
-        known = list(self.works)
-        for at, work in enumerate(known):
-            # If the run has found it there, its successor replaces it.
-            if work.lies_in(given) and work.result.cause is not Cause.SPLIT:
-                known[at] = replace(work, is_withdrawn=True)
-        known = [after_splitting(work, works) for work in known]
-        found = []
-        for work, predecessor in zip(works, predecessors(known, works, self.names()), strict=True):
-            if predecessor:
-                found.append(work.succeeding(predecessor))
-            else:
-                found.append(replace(work, id=os.urandom(8).hex()))
-        needed = {work.id for work in found} | {mark.subject.work for mark in self.hand_marks}
-        earlier = [work for work in known if work.id in needed or not _was_misread(work, given)]
-        unowned = {mark.subject.work for mark in self.hand_marks if not mark.subject.student}
-        earlier = [work for work in earlier if work.id in unowned or not _is_split_completely(work)]
-        return replace(self, works=tuple(_merged(earlier, found)))
-
-
-def _is_split_completely(work: RecordedSubmission) -> bool:
-    return work.result.cause is Cause.SPLIT and not work.source.parts
-
-
-def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
-    """Check for a folder of submissions, or a damaged download, that was taken for one student's work."""
-    has_mark = work.judged or work.result.cause is Cause.OUTDATED
-    return not has_mark and not work.source.account and any(path.is_relative_to(work.source.path) for path in given)
-
-
-def _merged(earlier: Sequence[RecordedSubmission], found: list[RecordedSubmission]) -> list[RecordedSubmission]:
-    """Order the class. A run on everyone decides the order, and a late submission goes where `in/*` would put it."""
-    by_id = {work.id: work for work in (*earlier, *found)}
-    works = list(by_id.values())
-    if len(works) == len(found):
-        return found
-    known = works[: len(earlier)]
-    was_sorted = known == sorted(known, key=_position)
-    if was_sorted:
-        works.sort(key=_position)
-    return works
-
-
-def _position(work: RecordedSubmission) -> str:
-    path, account = work.source.path, work.source.account
-    if account:
-        return f"{path}/{account.name}_{account.id}"
-    return str(path)

@@ -18,12 +18,12 @@ from typing import Any
 from base.system.nesting import load_json
 from base.system.output_file import write_file
 from control.output_paths import OutputError, can_write
+from tools.grading.record import record_version_3, record_version_4
 from tools.grading.record.record import ClassRecord, SuiteStamp
-from tools.grading.record.record_version_3 import convert_record
 from tools.grading.record.typed_json import from_json, to_json
 
-VERSION = 4
-"""record_version_3.py converts versions 2 and 3. Version 2 only lacks fields that have defaults."""
+VERSION = 5
+"""record_version_3.py and record_version_4.py convert the versions from 2 on. Version 2 only lacks fields that have defaults."""
 
 START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
 
@@ -110,10 +110,12 @@ def parse_record(data: Any, file: Path, tests: Path, given: Collection[Path]) ->
     """
     if data["version"] > VERSION:
         raise OutputError(f"{os.path.relpath(file)}: this record of marks is from a newer release; upgrade Daadkvs")
-    if data["version"] not in (2, 3, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
+    if data["version"] not in (2, 3, 4, VERSION) or not {"time", "works", "hand_marks", "tables"} <= data.keys():
         raise damaged(file)
     if data["version"] <= 3:
-        convert_record(data)
+        record_version_3.convert_record(data)
+    if data["version"] <= 4:
+        record_version_4.convert_record(data)
     folders = dict.fromkeys([file.parent, Path(data["folder"])])
     records: list[ClassRecord] = [from_json(ClassRecord, data, folder) for folder in folders]
 

@@ -9,14 +9,12 @@ mark here, and gets its `parts`, so that a run which finds them to be separate w
 
 import os
 import re
-from collections import defaultdict
-from pathlib import Path
+from collections import Counter, defaultdict
 from typing import Any
 
 from tools.grading.intake.archives import stem
-from tools.grading.intake.platforms import Account, Upload, accounts_of_a_class, parse_upload
+from tools.grading.intake.platforms import readings
 from tools.grading.record.marks_version_3 import convert_marks
-from tools.grading.record.typed_json import from_json
 
 type _Json = dict[str, Any]
 
@@ -64,17 +62,25 @@ def _convert_sources(sources: list[_Json]) -> None:
         if source.get("account"):
             by_holder[None if _was_given_one_by_one(source) else source["path"]].append(source)
     for holder, neighbours in by_holder.items():
-        accounts = [from_json(Account, source["account"], Path()).key for source in neighbours]
-        credible = accounts_of_a_class([Upload(account, None) for account in accounts])
-        for source, account in zip(neighbours, accounts, strict=True):
-            if account in credible:
+        names = Counter(source["account"]["id"] for source in neighbours)
+        possible = [source for source in neighbours if names[source["account"]["id"]] == 1]
+        students = {_student_of(source["account"]) for source in possible}
+        for source in neighbours:
+            is_credible = len(students) > 1 and names[source["account"]["id"]] == 1
+            if is_credible:
                 source["account"]["evidence"] = "DOWNLOAD" if holder else "NEIGHBOURS"
             if source["is_whole"]:
                 continue
             if not holder:
                 source["parts"] = _entries(source)
-            elif account not in credible:  # The other folders and archives that it was made of weren't stored.
+            elif not is_credible:  # The other folders and archives that it was made of weren't stored.
                 source["parts"] = [holder]
+
+
+def _student_of(account: _Json) -> str:
+    """Return what must differ between two students. `group_1_…` and `group_2_…` are hardly namesakes."""
+    student: str = account["name" if account["platform"] == "CANVAS" else "id"]
+    return student
 
 
 def _was_given_one_by_one(source: _Json) -> bool:
@@ -85,7 +91,7 @@ def _entries(source: _Json) -> list[str]:
     """Recover the paths of a submission's entries. Its aliases have their names, with and without a suffix."""
     start = source["account"]["name"] + "_"
     names = [alias for alias in source["aliases"] if alias.removeprefix("LATE_").startswith(start) and "/" not in alias]
-    online_texts = [name for name in names if (upload := parse_upload(name)) and upload.file is None]
+    online_texts = [name for name in names if any(upload.file is None for upload in readings(name))]
     others = {start + source["account"]["id"], *online_texts, *(stem(name) for name in names if stem(name) != name)}
     return [os.path.join(os.path.dirname(source["path"]), name) for name in names if name not in others]
 

@@ -6,7 +6,7 @@ The fields of these classes are stored data (record_file.py).
 import hashlib
 import os
 import stat
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import count
@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from control.own_outputs import users_files
-from tools.grading.intake.downloads import SubmissionSource
-from tools.grading.intake.platforms import Evidence
+from tools.grading.intake.sources import SubmissionSource
 from tools.grading.intake.submissions import Cause, Fault, Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark
@@ -134,6 +133,10 @@ class RecordedSubmission:
     """When it was first given."""
     changed: int = 0
     """When it was last given with other files than before."""
+    position: int = 0
+    """Its place among the submissions of the run in which it last changed."""
+    replaced: tuple[str, ...] = ()
+    """The digests of its account's earlier versions."""
     result: RecordedResult = _UNFINISHED
     kept: RecordedResult | None = None
     """The last result that was judged, while `result` has no mark."""
@@ -141,12 +144,9 @@ class RecordedSubmission:
     """Whether a run was given its download, and didn't find it there."""
 
     @property
-    def address(self) -> Hashable:
-        """What stays the same when a student hands in again: the account in a download, or else the path too."""
-        account = self.source.account
-        if account and account.evidence is Evidence.DOWNLOAD:
-            return account.key
-        return os.path.realpath(self.source.path.parent), self.source.path.name, account and account.key
+    def last_change(self) -> tuple[int, int]:
+        """When its present files were first given. Within one run, the order of the paths counts."""
+        return max(self.since, self.changed), self.position
 
     @property
     def is_gone(self) -> bool:
@@ -178,27 +178,29 @@ class RecordedSubmission:
         """Return this submission as the next version of one in the record."""
         old, source, is_unchanged = earlier.source, self.source, self.digest == earlier.digest
         if old.path == source.path:  # The class list may still refer to it as it did before.
-            aliases = tuple(dict.fromkeys(source.aliases + old.aliases))
-            source = source._replace(aliases=aliases, is_whole=old.is_whole or source.is_whole)
-        has_same_account = old.account and source.account and old.account.key == source.account.key
-        is_new_arrival = not is_unchanged and self.address != earlier.address and not has_same_account
-        since = self.since if is_new_arrival else earlier.since
-        changed = earlier.changed if is_unchanged else self.time
-        work = replace(self, source=source, id=earlier.id, since=since, changed=changed)
+            source = source._replace(aliases=tuple(dict.fromkeys(source.aliases + old.aliases)))
+        is_new_arrival = not is_unchanged and not source.account and source.address != old.address
+        work = replace(self, source=source, id=earlier.id, since=self.since if is_new_arrival else earlier.since)
+        name = source.account.name if source.account else ""
+        if is_unchanged and source.last_file_id(name) <= old.last_file_id(name):
+            work = replace(work, changed=earlier.changed, position=earlier.position)
+        else:
+            work = replace(work, changed=self.time)
         if is_unchanged and self.result.cause is Cause.UNFINISHED:
             return replace(work, result=earlier.result, kept=earlier.kept)
         return work.keeping(earlier)
 
 
 def identify(
-    source: SubmissionSource, submission: Submission, outputs: Collection[Path], time: int
+    source: SubmissionSource, submission: Submission, outputs: Collection[Path], time: int, position: int
 ) -> RecordedSubmission:
-    """Describe a submission that a run is about to grade at this *time*."""
+    """Describe a submission that a run is given at this *time*."""
     inode = ""
     with suppress(OSError):
         status = source.path.stat()
         inode = f"{status.st_ino}-{status.st_mtime_ns}"
-    return RecordedSubmission(source, digest_of(submission.origin, outputs), inode, time=time, since=time)
+    digest = digest_of(submission.origin, outputs)
+    return RecordedSubmission(source, digest, inode, time=time, since=time, position=position)
 
 
 def digest_of(origin: Path | None, outputs: Collection[Path]) -> str:

@@ -1,143 +1,172 @@
-"""Decides which earlier submission in the record a new one replaces.
+"""Decides what a run's submissions do to the record: which of them count, and which rows they replace.
 
-That is the one with the same address: its path or, in a download, its account. Failing that, it is one whose files have
-evidently been moved or replaced. An account that only a name suggests never makes two paths one student's.
+An account has one row (lineage.py finds it). One of its versions is known to be older if its Canvas file ids are lower,
+or if the record has already replaced it. Among the others, the one that was given last counts.
+
+A run may read names in another way than an earlier run did, because of `--platform` or an earlier release. It then
+joins the rows of one account, and removes a row that was several submissions.
 """
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from tools.grading.intake.archives import stem
+from control.output_paths import OutputError
 from tools.grading.intake.locator import abbreviate
-from tools.grading.intake.platforms import Evidence, Platform, Upload, parse_upload
+from tools.grading.intake.platforms import Account
 from tools.grading.intake.submissions import Cause
-from tools.grading.record.recorded_submission import RecordedSubmission, in_doubt
+from tools.grading.record.hand_marks import detach, join_hand_marks
+from tools.grading.record.lineage import Lineage, by_account, by_place
+from tools.grading.record.record import ClassRecord
+from tools.grading.record.recorded_submission import RecordedSubmission
 
 
-def after_splitting(work: RecordedSubmission, found: Sequence[RecordedSubmission]) -> RecordedSubmission:
-    """Take the mark from a submission that was made of several paths, if a run has *found* them as separate work.
+class Succession:
+    """What the submissions of one run do to a record."""
 
-    It keeps the paths that the run wasn't given, so that their students get no mark instead of 0.
-    """
-    source = work.source
-    parts = {part for part in source.parts if os.path.lexists(part)}
-    sharing = [new.source for new in found if not parts.isdisjoint(_paths_of(new))]
-    is_still_one = any(parts <= {*new.parts} for new in sharing) and work.result.cause is not Cause.SPLIT
-    if not sharing or is_still_one:
-        return work
-    left = sorted(parts.difference(*map(_paths_of, found)))
-    taken = {alias for new in sharing for alias in new.aliases}
-    source = source._replace(
-        path=min(left, default=source.path),
-        account=source.account and source.account._replace(evidence=Evidence.NAME),
-        aliases=tuple(alias for alias in source.aliases if alias not in taken),
-        parts=tuple(left),
-    )
-    problem = "it was made of paths that may be several students' work"
-    if left:
-        problem += f", and has no mark for {abbreviate([part.name for part in left])}"
-    return replace(work, source=source, result=in_doubt(problem, Cause.SPLIT), kept=None, is_withdrawn=False)
+    def __init__(
+        self,
+        record: ClassRecord,
+        found: Sequence[RecordedSubmission],
+        paths: Collection[Path],
+        exported: Collection[Account],
+    ) -> None:
+        """Match the work that was *found* at these absolute *paths*. Raises OutputError.
 
+        *exported* has the accounts of the students in Canvas's export, if there is one.
+        """
+        self._paths, self._names = paths, record.names()
+        self.warnings: list[str] = []
+        """What is skipped, and what replaces a row of another name."""
+        self.works: dict[int, RecordedSubmission] = {}
+        """The submissions that count, by their `position`."""
+        self._predecessors: dict[int, list[RecordedSubmission]] = {}
 
-def _paths_of(work: RecordedSubmission) -> Sequence[Path]:
-    """Return the given paths that hold nothing but this work."""
-    return [work.source.path] if work.source.is_whole and not work.source.parts else work.source.parts
+        lineages = by_account(record.works, found, exported)
+        claimed = {old.id for lineage in lineages for old in lineage.recorded}
+        others = [self._noting_withdrawal(old) for old in record.works if old.id not in claimed]
+        self._divided = {*self._find_divided(others, found)}
+        lineages += by_place([old for old in others if old.id not in self._divided], found, self._names)
+        for lineage in sorted(lineages, key=lambda lineage: lineage.given[0].position):
+            self._choose(lineage)
 
+    def _find_divided(
+        self, recorded: Sequence[RecordedSubmission], found: Sequence[RecordedSubmission]
+    ) -> Iterator[str]:
+        """Yield the ids of the rows whose parts now belong to other submissions. Raises OutputError."""
+        owners = {path: work for work in found for path in (work.source.path, *work.source.parts)}
+        for old in recorded:
+            takers = {owners[part].position: owners[part].source for part in old.source.parts if part in owners}
+            if not takers:
+                continue
+            unseen = [part for part in old.source.parts if part not in owners and part.parent not in owners]
+            if missing := [os.path.relpath(part) for part in unseen if os.path.lexists(part)]:
+                cause = f"this run takes apart the files of the row {self._names[old.id]}"
+                raise OutputError(f"{cause}, so give {abbreviate(missing)} too")
+            first, *others = takers.values()
+            if others or first.account or not first.parts:
+                yield old.id
 
-def predecessors(
-    earlier: Sequence[RecordedSubmission], works: Sequence[RecordedSubmission], names: Mapping[str, str]
-) -> Iterator[RecordedSubmission | None]:
-    """Yield the earlier version of each work: the one at its address, or else one whose address has changed.
+    def _noting_withdrawal(self, work: RecordedSubmission) -> RecordedSubmission:
+        """Note that work is no longer at its path. If the run has found it there, its successor replaces it."""
+        return replace(work, is_withdrawn=True) if work.lies_in(self._paths) else work
 
-    *names* has the name of each *earlier* work, by its id.
-    """
-    unused = {work.address: work for work in earlier if work.result.cause is not Cause.SPLIT}
-    same_address = [unused.pop(work.address, None) for work in works]
-    lost = [work for work in unused.values() if work.source.account or work.is_gone]
-    for new, predecessor in zip(works, same_address, strict=True):
-        if predecessor:
-            yield predecessor
-            continue
-        best_first = chain(
-            (old for old in lost if _has_lost_its_account(old, new)),
-            (old for old in lost if _has_same_account(old, new)),
-            (old for old in lost if _was_renamed(old, new)),
-            (old for old in lost if _was_moved(old, new, names[old.id])),
-            (old for old in lost if _was_replaced(old, new)),
-        )
-        match = next(best_first, None)
-        if match:
-            lost.remove(match)
-        yield match
+    def _choose(self, lineage: Lineage) -> None:
+        """Choose the version that counts, unless that is the record's."""
+        reasons = {work.position: _why_older(work, lineage) for work in lineage.given}
+        candidates = [work for work in lineage.given if not reasons[work.position]]
+        newest = max(candidates, key=lambda work: work.position, default=None)
+        for work in lineage.given:
+            if not newest or work.digest != newest.digest:
+                reason = reasons[work.position] or f"{_where(newest or work)} was given after it"
+                self.warnings.append(f"{_describe(work)} was skipped, because {reason}")
+        if not newest:
+            return
+        if account := newest.source.account:
+            older = {digest for work in (*lineage.recorded, *candidates) for digest in (work.digest, *work.replaced)}
+            newest = replace(newest, replaced=tuple(sorted(older - {newest.digest})))
+            if len(lineage.recorded) > 1 or any(old.source.account != account for old in lineage.recorded):
+                rows = abbreviate([f"{self._names[old.id]} ({_where(old)})" for old in lineage.recorded])
+                self.warnings.append(f"{_describe(newest)} has replaced the earlier {rows}")
+        self.works[newest.position] = newest
+        self._predecessors[newest.position] = lineage.recorded
 
+    def applied_to(self, record: ClassRecord) -> ClassRecord:
+        """Return a record, which may have further hand marks by now, with the `works` in place of their rows."""
+        earlier = {work.id: self._noting_withdrawal(work) for work in record.works}
+        marks, found = record.hand_marks, []
+        for position, work in self.works.items():
+            rows = [earlier[old.id] for old in self._predecessors[position]]
+            if not rows:
+                found.append(replace(work, id=os.urandom(8).hex()))
+                continue
+            kept = max(rows, key=lambda old: (old.digest == work.digest, old.last_change))
+            found.append(work.succeeding(kept))
+            if len(rows) > 1:
+                marks = join_hand_marks(marks, rows, found[-1], self._names)
+            for old in rows:
+                if old is not kept:
+                    del earlier[old.id]
+        marks = detach(marks, {row: self._names[row] for row in self._divided})
+        needed = {work.id for work in found} | {mark.subject.work for mark in marks}
+        left = [work for work in earlier.values() if work.id in needed or not _was_misread(work, self._paths)]
+        left = [work for work in left if work.id not in self._divided]
+        return replace(record, works=tuple(_in_order(left, found)), hand_marks=marks)
 
-def is_guessed_successor(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Check whether work has replaced other files at another path, although no download says that both are one's."""
-    accounts = [account for account in (old.source.account, new.source.account) if account]
-    is_uncertain = len(accounts) > 1 and all(account.evidence is not Evidence.DOWNLOAD for account in accounts)
-    return is_uncertain and old.source.path != new.source.path and {*_uploads_of(old)}.isdisjoint(_uploads_of(new))
-
-
-def _has_lost_its_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise the work at a path whose name, or that of its content, is no longer taken for an upload's."""
-    return old.source.is_whole and old.source.path == new.source.path and not new.source.account
-
-
-def _has_same_account(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise a student, even under a corrected name. On Moodle, a group may have a participant's number."""
-    one, other = old.source.account, new.source.account
-    if not one or not other or (one.platform, one.id) != (other.platform, other.id):
-        return False
-    if one.name != other.name:
-        id_suffices = one.platform is not Platform.MOODLE and one.id_is_certain and other.id_is_certain
-        if not one.id or not (id_suffices or old.digest == new.digest):
-            return False
-    elif old.source.path == new.source.path or not set(_paths_of(old)).isdisjoint(_paths_of(new)):
-        return True
-    if Evidence.DOWNLOAD in (one.evidence, other.evidence):
-        return other.evidence > Evidence.NAME
-    return Evidence.NAME not in (one.evidence, other.evidence) and (old.is_gone or _has_same_file(old, new))
-
-
-def _has_same_file(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Check for an upload that both have, or that the new work has again, with the number that Canvas then adds."""
-    return any(
-        one == other or (one.unnumbered == other.unnumbered and one.file != other.file)
-        for one in _uploads_of(old)
-        for other in _uploads_of(new)
-    )
-
-
-def _uploads_of(work: RecordedSubmission) -> list[Upload]:
-    return [upload for alias in work.source.aliases if (upload := parse_upload(alias))]
-
-
-def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise the same file or folder under another name."""
-    return (old.digest, old.inode) == (new.digest, new.inode)
+    def removed_rows(self, record: ClassRecord) -> list[str]:
+        """Name the earlier rows that a final *record* lacks, although nothing has replaced them."""
+        kept = {work.id for work in chain(record.works, *self._predecessors.values())}
+        return [name for row, name in self._names.items() if row not in kept]
 
 
-def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> bool:
-    """Recognise a copy in another place, whose path still has the *name* of the old work."""
-    path = new.source.path
-    is_copy = old.digest == new.digest and _are_plain(old, new)
-    return is_copy and name in (stem(path.name), path.name, path.parent.name, "/".join(path.parts[-2:]))
+def _why_older(work: RecordedSubmission, lineage: Lineage) -> str:
+    """Say how a version of an account's work is known to be older than another, or return ""."""
+    if not (account := work.source.account):
+        return ""
+    own = work.source.last_file_id(account.name)
+    latest = max((*lineage.recorded, *lineage.given), key=lambda one: one.source.last_file_id(account.name))
+    if 0 < own < latest.source.last_file_id(account.name):
+        return f"{_where(latest)} has a later upload"
+    for old in lineage.recorded:
+        is_uploaded_again = own > old.source.last_file_id(account.name)
+        if work.digest in old.replaced and not is_uploaded_again:
+            return f"the record has already replaced it, and has newer work from {_where(old)}"
+    return ""
 
 
-def _was_replaced(old: RecordedSubmission, new: RecordedSubmission) -> bool:
-    """Recognise new work in the same place and in another form, such as `ann.zip` for the folder `ann`."""
-    is_in_same_folder = old.source.path.parent == new.source.path.parent
-    return is_in_same_folder and _bare_name(old) == _bare_name(new) and _are_plain(old, new)
+def _where(work: RecordedSubmission) -> str:
+    return os.path.relpath(work.source.path)
 
 
-def _bare_name(work: RecordedSubmission) -> str:
-    name = work.source.path.name
-    return stem(name) if work.source.is_file else name
+def _describe(work: RecordedSubmission) -> str:
+    account = work.source.account
+    assert account
+    return f"the work of {account.name}{account.id and f' ({account.id})'} in {_where(work)}"
 
 
-def _are_plain(*works: RecordedSubmission) -> bool:
-    """Check that no work has an account, which would say whose it is."""
-    return not any(work.source.account for work in works)
+def _was_misread(work: RecordedSubmission, given: Collection[Path]) -> bool:
+    """Check for a folder of submissions, or a damaged download, that was taken for one student's work."""
+    has_mark = work.judged or work.result.cause is Cause.OUTDATED
+    return not has_mark and not work.source.account and any(path.is_relative_to(work.source.path) for path in given)
+
+
+def _in_order(earlier: Sequence[RecordedSubmission], found: list[RecordedSubmission]) -> list[RecordedSubmission]:
+    """Order the class. A run on everyone decides the order, and a late submission goes where `in/*` would put it."""
+    by_id = {work.id: work for work in (*earlier, *found)}
+    works = list(by_id.values())
+    if len(works) == len(found):
+        return found
+    known = works[: len(earlier)]
+    was_sorted = known == sorted(known, key=_sort_key)
+    if was_sorted:
+        works.sort(key=_sort_key)
+    return works
+
+
+def _sort_key(work: RecordedSubmission) -> str:
+    path, account = work.source.path, work.source.account
+    if account:
+        return f"{path}/{account.name}_{account.id}"
+    return str(path)

@@ -59,7 +59,6 @@ def _has_right_answer(test: CaseResult) -> bool:
 
 def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[str]:
     """Yield what the teacher should check about a submission and its results, each as a clause."""
-    yield from submission.cautions
     yield from _doubts_about_the_program(submission, tests)
     has_points = any(test.score for test in tests)
     has_forked = any(mark.forked for test in tests for mark in test.marks)

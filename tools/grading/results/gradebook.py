@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from control.own_outputs import users_files
-from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise
+from tools.grading.intake.roster import Roster, RosterError, RosterKind, Student, normalise, whole_number
 from tools.grading.results.grade_column import CANVAS_ASSIGNMENT, GradeColumn, canonical, canvas_maximums
 
 _KEPT_COLUMNS = {
@@ -149,7 +149,7 @@ class Gradebook:
         writer = csv.writer(buffer, delimiter=delimiter, lineterminator=line_end)
         writer.writerow(roster.cell(roster.header_row, column) for column in columns)
         for student, grade in self.grades.items():
-            cells = {column: roster.cell(student.row, column) for column in columns}
+            cells = {column: whole_number(roster.cell(student.row, column)) for column in columns}
             cells[self._column.index] = grade
             writer.writerow(cells.values())
         return buffer.getvalue()

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from support.grades import CORRECT, SCRIPT, find_submissions, grade, hand_in, tarred, zipped
 
-from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.accounts import find_sources
 from tools.grading.intake.roster import read_roster
 
 

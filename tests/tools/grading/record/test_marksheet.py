@@ -11,7 +11,7 @@ import pytest
 from support.cases import case
 from support.record_runs import by_title
 
-from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.accounts import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.record.attention import AttentionList
@@ -97,7 +97,7 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
         csv.writer(file).writerows(rows)
     roster = read_roster(folder / "class.csv")
     works = []
-    for source, submission in find_sources([folder / "download"], folder):
+    for source, submission in find_sources([folder / "download"], folder, roster=roster).found:
         correct_lines = int((submission.origin / "master.py").read_text())
         runs = RecordedRuns((Mark(False, correct_lines, LINES),), 0, ())
         works.append(RecordedSubmission(source, id=str(correct_lines), result=RecordedResult((runs,))))

@@ -12,8 +12,7 @@ from support.cases import case
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.marking import Difference, Mark, RerunLimit
-from tools.grading.record.typed_json import from_json, to_json
+from tools.grading.judging.marking import Alignment, Difference, Mark, RerunLimit
 from tools.grading.results import reporters
 from tools.grading.results.feedback import failure_page, render_pages
 from tools.grading.results.scoring import CaseResult, SubmissionResult
@@ -23,8 +22,7 @@ LONG = b"joinServer 0\njoinClient 5 0" + b"\nget 5 a" * 59
 
 PASSED = Mark(True, 1, 1)
 BROKEN = Mark(False, 0, 1, notes=("It exited.", "Set a pattern."), advice=("Set a pattern.",))
-OLD_TIE = Difference(4, "get 5 a", ("a:b", "a:c"), "", ("It is <b>.", "Or c."), ("hello",), 1, 2, 3, rivals=(3,))
-"""As a record of 0.11.0 may have it."""
+TIE = Difference(4, "get 5 a", ("a:b", "a:c"), "", ("It is <b>.", "Or c."), ("hello",), 1, 2, 3)
 
 
 def wrong(line: int, got: str = "a:x") -> Difference:
@@ -44,7 +42,22 @@ def whole_class() -> list[SubmissionResult]:
     crash = Mark(False, 0, 1, notes=("It crashed.",), violations=(RunViolation(Kind.CRASH, 0, "", lines=(2,)),))
     ann = results(
         ("passed", short, (PASSED._replace(notes=("It left a process.",)),)),
-        ("tie", short, (Mark(False, 0, 1, (OLD_TIE,), ("A note.",), output="hello", suggested_pattern="x"),)),
+        (
+            "tie",
+            short,
+            (
+                Mark(
+                    False,
+                    0,
+                    1,
+                    (TIE,),
+                    ("A note.",),
+                    output="hello",
+                    suggested_pattern="x",
+                    alignment=Alignment.AMBIGUOUS,
+                ),
+            ),
+        ),
         ("many", long, (Mark(False, 50, 59, many, excerpt=((2, ""), (3, "a:x"))),)),
         ("stale", long, (stale,)),
         ("crash", long, (crash._replace(excerpt=((2, ""),), rerun_limit=RerunLimit.OUT_OF_TIME),)),
@@ -128,10 +141,3 @@ def test_summary_counts_what_its_file_already_has(tmp_path: Path) -> None:
     (tmp_path / "full").write_bytes(bytes(1024 << 10))
     texts = [reporters.render("summary", str(tmp_path / name), whole_class(), [], [], "") for name in ("new", "full")]
     assert ["<details>" in text for text in texts] == [True, False]
-
-
-def test_mark_in_a_record_of_0_11_0_loses_nothing() -> None:
-    tie = {"line": 4, "text": "get 5 a", "expected": ["a:b"], "got": "", "rivals": [3]}
-    stored = {"correct": False, "gained": 0, "total": 1, "differences": [tie], "startup_error": "End of stderr: no"}
-    mark = from_json(Mark, stored, Path())
-    assert mark.is_closest_match and to_json(mark, Path()) == stored
