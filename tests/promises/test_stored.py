@@ -17,6 +17,7 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 stored/record-N/ is a course that `daadkvs grade` left with a record of version N. stored/make_records.sh
 describes the courses in stored/record-1-places/. stored/record-2-outputs/ has the stamped outputs of release 0.10.0.
 stored/make_merged_records.sh describes stored/record-3-cases/, which test_record_version_3.py reads.
+stored/make_split_records.sh describes stored/record-4-cases/, which test_record_version_4.py reads.
 """
 
 import json
@@ -269,7 +270,7 @@ def add_section(export: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", [1, 2, 3, 4])
+@pytest.mark.parametrize("version", [1, 2, 3, 4, 5])
 def test_record_of_marks(tmp_path: Path, version: int) -> None:
     """Only Eve's work is left. Bob has a hand mark, Cy a kept one, and Ann's grade was changed in Canvas."""
     course = Path(shutil.copytree(HERE / "stored" / f"record-{version}", tmp_path / "course"))

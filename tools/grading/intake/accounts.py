@@ -70,9 +70,8 @@ def find_sources(
     accounts = {upload.account for upload in uploads.values() if upload.account.platform is Platform.MOODLE}
     warnings = []
     if platform != "none":
-        accounts |= {
-            upload.account for entry, upload in uploads.items() if entry.in_download or upload.account in known
-        }
+        accounts |= {upload.account for entry, upload in uploads.items() if entry.in_download}
+        accounts |= {upload.account for upload in uploads.values()} & known
         reused = reused_file_ids([*uploads.values(), *(upload for source in recorded for upload in source.uploads)])
         unsettled = {
             entry: upload
@@ -119,8 +118,8 @@ def _effects_of_canvas(
         owners += [students[key] for key in keys if key in students][:1]
         if owners or len(entries) > 1 or len(ids_in[_own_path(first)]) > 1:
             files = abbreviate([os.path.relpath(entry.place) for entry in entries])
-            same_as = f", and so as the work of {abbreviate(owners)}" if owners else ""
-            yield files, f"uploaded by the Canvas user {user_id}{same_as}"
+            same_as = f" ({abbreviate(owners)})" if owners else ""
+            yield files, f"the work of Canvas's user {user_id}{same_as}"
 
 
 def _students_by_key(roster: Roster | None) -> dict[str, str]:
@@ -147,7 +146,8 @@ class _Rows:
         for key in (own.id, own.name, address):
             for title, source, account in self._by_id_or_name[key]:
                 file_ids = source.file_ids(account.name)
-                if source.address == address and not source.account:  # It is replaced if it is a submission of its own.
+                is_in_same_place = source.address == address or source.parts == (entry.place,)
+                if is_in_same_place and not source.account:  # As a submission of its own, the entry replaces it.
                     is_rival = own not in source.named_accounts or upload.file_id < max(file_ids, default=0)
                 else:
                     is_same_group = account.name == own.name and upload.file_id in file_ids

@@ -217,23 +217,23 @@ class AttentionList:
 
     def _note_repeated_names(self) -> None:
         """List the rows that may be one group, and those of one account, which release 0.13.0 could leave."""
-        exported, by_name = exported_accounts(self._sheet.roster), defaultdict(list)
+        exported, now = exported_accounts(self._sheet.roster), self._sheet.record.time
+        by_name = defaultdict(list)
         for work in self._sheet.works:
             for account in work.source.named_accounts:
-                may_be_group = account.platform is Platform.CANVAS and account not in exported
+                may_be_group = account.platform is Platform.CANVAS and account.name and account not in exported
                 by_name[account.name if may_be_group else account].append((work, account))
-        for name, alike in by_name.items():
+        for alike in by_name.values():
             works, accounts = zip(*alike, strict=True)
             rows = abbreviate([self._names[work.id] for work in works])
             has_account = any(work.source.account for work in works)
-            has_arrived_late = min(work.since for work in works) < self._sheet.record.time in {w.since for w in works}
-            if len({*accounts}) > 1 and name and (has_account or has_arrived_late):
+            has_new_and_old = {work.since == now for work in works} == {True, False}
+            if len({*accounts}) > 1 and (has_account or has_new_and_old):
                 cause = f"the rows {rows} may be one group, which Canvas has filed under different members"
                 self._about_many_works.append(f"{cause}; if so, remove the older one with --forget NAME")
-            elif len(works) > 1 and name and has_account:
-                self._about_many_works.append(
-                    f"the rows {rows} have one account; grade the whole download to join them"
-                )
+            elif len(works) > 1 and has_account:
+                cause = f"the names of the rows {rows} show one account"
+                self._about_many_works.append(f"{cause}; if they are one student's, give the whole download")
 
     def _describe_gone(self, work: RecordedSubmission) -> str:
         name, cases = self._names[work.id], self._sheet.cases

@@ -56,7 +56,7 @@ def by_account(recorded: _Works, found: _Works, exported: Collection[Account]) -
 
 
 def _is_same_group(former: Account, lineage: Lineage, work: RecordedSubmission, exported: Collection[Account]) -> bool:
-    """Recognise a Canvas group that is now filed under another member. Namesakes look alike, so the name is not enough."""
+    """Recognise a Canvas group that is now filed under another member. Its name alone could be a namesake's."""
     account = work.source.account
     if not account or account.platform is not Platform.CANVAS or former != account._replace(id=former.id):
         return False
@@ -107,12 +107,8 @@ def _was_renamed(old: RecordedSubmission, new: RecordedSubmission) -> bool:
 def _was_moved(old: RecordedSubmission, new: RecordedSubmission, name: str) -> bool:
     """Recognise a copy in another place, whose path still has the *name* of the old work."""
     path = new.source.path
-    return old.digest == new.digest and name in (
-        stem(path.name),
-        path.name,
-        path.parent.name,
-        "/".join(path.parts[-2:]),
-    )
+    names = stem(path.name), path.name, path.parent.name, "/".join(path.parts[-2:])
+    return old.digest == new.digest and name in names
 
 
 def _was_replaced(old: RecordedSubmission, new: RecordedSubmission) -> bool:

@@ -58,8 +58,9 @@ class Marksheet:
         self.record = replace(record, works=tuple(map(self._explain_if_not_counted, record.works)))
 
         platforms = {work.source.account.platform for work in works if work.source.account}
+        named_by = {account.platform for work in works for account in work.source.named_accounts}
         is_canvas = roster is not None and roster.kind is RosterKind.CANVAS
-        self._may_hide_members = is_canvas and Platform.CANVAS in platforms
+        self._may_hide_members = is_canvas and Platform.CANVAS in named_by
         self.is_anonymous = is_canvas and platforms == {Platform.ANONYMOUS_CANVAS}
         """Whether no work can be matched, because Canvas has hidden the names."""
 

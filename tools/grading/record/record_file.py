@@ -23,7 +23,7 @@ from tools.grading.record.record import ClassRecord, SuiteStamp
 from tools.grading.record.typed_json import from_json, to_json
 
 VERSION = 5
-"""record_version_3.py and record_version_4.py convert the versions from 2 on. Version 2 only lacks fields that have defaults."""
+"""record_version_3.py and record_version_4.py convert versions 2 to 4. Version 2 only lacks fields with defaults."""
 
 START_AFRESH = "move the outputs away or write to other paths, and grade the whole class"
 

@@ -73,13 +73,14 @@ def _convert_source(source: _Json, is_certain: bool) -> None:
     is_loose = name in uploads
     parts = [os.path.join(os.path.dirname(path) if is_loose else path, upload) for upload in uploads]
     source["parts"] = source.get("parts") or parts
-    if source["parts"] == [path]:  # Release 0.12.0 may have joined this folder with others.
-        source["parts"] = [*dict.fromkeys([path, *parts])]
     if is_certain:
         return
     source["account"] = None
-    if source["parts"] and not is_loose and not source.get("is_whole", True):  # It shares its folder or archive.
-        source["path"], source["is_file"] = source["parts"][0], source["parts"][0] != path
+    if not source.get("is_whole", True):  # No path is this work alone, and it may be several students'.
+        is_folder_of_parts = path not in source["parts"]
+        name = f"{account['name']}_{account['id']}"
+        source["path"] = os.path.join(path if is_folder_of_parts else os.path.dirname(path), name)
+        source["is_file"] = False
 
 
 def _convert_remains(record: _Json, rows: list[_Json], keys: list[_Json]) -> None:

@@ -151,7 +151,7 @@ class RecordedSubmission:
     @property
     def is_gone(self) -> bool:
         """Whether its files are no longer where they were."""
-        return self.is_withdrawn or not os.path.lexists(self._outer_path)
+        return self.is_withdrawn or not any(map(os.path.lexists, (self._outer_path, *self.source.parts)))
 
     def lies_in(self, paths: Collection[Path]) -> bool:
         """Check whether it was found at one of these absolute paths."""

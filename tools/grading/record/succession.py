@@ -62,7 +62,7 @@ class Succession:
             if not takers:
                 continue
             unseen = [part for part in old.source.parts if part not in owners and part.parent not in owners]
-            if missing := [os.path.relpath(part) for part in unseen if os.path.lexists(part)]:
+            if missing := [os.path.relpath(part) for part in dict.fromkeys(unseen) if os.path.lexists(part)]:
                 cause = f"this run takes apart the files of the row {self._names[old.id]}"
                 raise OutputError(f"{cause}, so give {abbreviate(missing)} too")
             first, *others = takers.values()

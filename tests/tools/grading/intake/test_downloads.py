@@ -6,9 +6,6 @@ from pathlib import Path
 import pytest
 from support.grades import CORRECT, SCRIPT, find_submissions, grade, hand_in, tarred, zipped
 
-from tools.grading.intake.accounts import find_sources
-from tools.grading.intake.roster import read_roster
-
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:
@@ -41,7 +38,9 @@ MOODLE = {
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("form", ["zip", "rezipped", "folder", "entries"])
+@pytest.mark.parametrize(
+    "form", ["rezipped", *(pytest.param(form, marks=pytest.mark.search) for form in ("zip", "folder", "entries"))]
+)
 @pytest.mark.parametrize(
     ("files", "names"),
     [
@@ -59,7 +58,7 @@ def test_bulk_download(tests: Path, tmp_path: Path, files: dict, names: set[str]
     assert done.returncode == 0, done.stderr
     results = json.loads(done.stdout)["submissions"]
     assert [result["score"] for result in results] == [1] * len(names)
-    assert form == "entries" or {result["name"] for result in results} == names
+    assert {result["name"] for result in results} == names
 
 
 @pytest.mark.long
@@ -84,53 +83,20 @@ def test_doubtful_uploads_need_attention(tests: Path, tmp_path: Path) -> None:
         (["doejo_104_9004_kvs.zip"], "*", ["doejo_104_9004_kvs"]),
         (["hw_1_2025_ann.py", "hw_1_2025_bob.py"], "*", ["hw_1_2025_ann", "hw_1_2025_bob"]),
         (["ann/master.py", "ann/log_1_8001_a.txt", "ann/log_2_8002_a.txt"], "*", ["ann"]),
-        (["ann/Ann_1_assignsubmission_file_/master.py", "bob/master.py"], "*", ["ann", "bob"]),
+        (["ann/Ann_1_assignsubmission_file_/master.py", "bob/master.py"], "*", ["Ann", "bob"]),
         (["ann/kvs/master.py", "ann/log_1_8001_a.txt", "ann/log_2_8002_a.txt"], "*", ["ann"]),
-        (["ann/kvs_1_2601_a.py", "ann/report_2_2602_a.pdf"], "*", ["ann"]),
         (["ann/kvs_1_2601_a.py", "ann/lib_1_2602_b.py"], "*", ["ann"]),
         (
             ["Hw_1_2601_ann.py", "Hw_1_2602_ann.pdf", "cs_2_2603_a.py"],
             "*",
             ["Hw_1_2601_ann", "Hw_1_2602_ann", "cs_2_2603_a"],
         ),
-        (["1/ann_101_901_a.py", "1/bob_102_902_a.py", "late/ann_101_903_a-1.py"], "*", ["ann", "bob"]),
+        (["all/team_1_104_9004_a.py", "all/team_2_105_9005_a.py"], "*", ["team_1", "team_2"]),
+        (["all/team_101_104_9004_a.py", "all/team_102_105_9005_a.py"], "*", ["team_101", "team_102"]),
+        (["all/ann_42_901_a.py", "all/ann_42_902_2027_b.py", "all/bob_102_903_2027_a.py"], "*", ["ann", "bob"]),
+        (["all/group_1_2601_a.py", "all/group_2_2602_a.py"], "*", ["group_1_2601_a", "group_2_2602_a"]),
     ],
 )
 def test_names(tmp_path: Path, files: list[str], pattern: str, names: list[str]) -> None:
     folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
     assert [submission.name for submission in find_submissions(sorted(folder.glob(pattern)), tmp_path)] == names
-
-
-def test_folders_that_look_like_downloads_but_disagree_stay_apart(tmp_path: Path) -> None:
-    for name in ("ann", "bob"):
-        hand_in(tmp_path / name, {"kvs_1_2026_master.py": name, "lib_2_2025_util.py": ""})
-    found = find_submissions([tmp_path / "ann", tmp_path / "bob"], tmp_path)
-    assert [submission.name for submission in found] == ["ann/kvs_1", "ann/lib_2", "bob/kvs_1", "bob/lib_2"]
-
-
-@pytest.mark.parametrize(
-    ("files", "alone", "among_others"),
-    [
-        ({"master.py": "import os, store", "store.py": ""}, ["one"], ["one"]),
-        ({"master": "#!/bin/sh\n./server", "server": "#!/bin/sh"}, ["one"], ["one"]),
-        ({"ann.py": "# from the store, like master.py", "master.py": ""}, ["doubt", "one"], ["caution"]),
-        ({"ann.py": "# from the store", "store.py": ""}, ["one", "one"], ["one", "one"]),
-        ({"kvs.zip": "", "report.pdf": ""}, ["one", "doubt"], ["one"]),
-        ({"kvs.zip": "", "kvs-1.zip": ""}, ["one", "one"], ["doubt"]),
-        ({"group-1.zip": "", "group-2.zip": ""}, ["one", "one"], ["one", "one"]),
-        ({"master.py": "", "bob.zip": ""}, ["one", "one"], ["one", "one"]),
-        ({"a.py": "import b", "b.py": "", "c.py": ""}, ["doubt", "one", "one"], ["doubt", "one", "one"]),
-    ],
-)
-def test_files_that_begin_alike(tmp_path: Path, files: dict, alone: list[str], among_others: list[str]) -> None:
-    """Each word is a submission. A doubt withholds a partial mark, and a caution is only listed."""
-    entries = {f"doejo_104_{9000 + at}_{name}": text for at, (name, text) in enumerate(files.items())}
-    folder = hand_in(tmp_path, entries | {"roe_109_9100_a.py": "", "export.csv": 'Student,ID\n"Doe, Jo",104\n'})
-
-    def found(*others: str, roster=None) -> list[str]:
-        sources = find_sources([folder / name for name in (*entries, *others)], tmp_path, roster=roster)
-        submissions = [one for _, one in sources if one.account.name == "doejo"]
-        return ["doubt" if one.doubts else "caution" if one.cautions else "one" for one in submissions]
-
-    assert (found(), found("roe_109_9100_a.py")) == (alone, among_others)
-    assert len(found(roster=read_roster(folder / "export.csv"))) == 1

@@ -64,7 +64,7 @@ def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> l
 def owners(tmp_path: Path, content: str, *files: str) -> list[int | str | None]:
     """Match files by their names, as `matches` does, and leave out the students' names."""
     folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
-    submissions = find_submissions([folder / Path(file).parts[0] for file in files], tmp_path)
+    submissions = find_submissions([folder / Path(file).parts[0] for file in files], tmp_path, "canvas")
     return [owner for _, owner in matches(tmp_path, content, *submissions)]
 
 
@@ -160,7 +160,7 @@ def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> N
     ("file", "expected"),
     [
         ("leeann_102_900_a.py", [None, 0, None]),
-        ("cs_102_900_a.py", [None, "?", None]),  # Without other uploads, nothing says that 102 is an id.
+        ("red_102_900_a.py", [None, 0, None]),  # a group
         ("leeann_102_900_kvs/master.py", [None, 0, None]),
         ("cs_102_900_kvs/master.py", [None, None, None]),
         ("leeann_102_900_2025_a.py", [None, 0, None]),
@@ -185,6 +185,11 @@ def test_canvas_owner(tmp_path: Path, file: str, expected: list[int | str | None
 def test_team_in_a_canvas_download_is_matched_by_id(tmp_path: Path) -> None:
     files = ("team_one_102_900_a.py", "team_two_101_901_a.py")
     assert owners(tmp_path, "Student,ID\nAnn,101\nBob,102\n", *files) == [1, 0]
+
+
+def test_ids_that_pandas_has_saved(tmp_path: Path) -> None:
+    content = "Student,ID,SIS User ID\nAnn,101.0,2601.0\nBob,102.0,2602.0\n"
+    assert owners(tmp_path, content, "ann_101_900_a.py", "2602.py") == [0, 1]
 
 
 def test_upload_counts_instead_of_its_unpacked_copy(tmp_path: Path) -> None:

@@ -63,7 +63,7 @@ def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path
         hand_in(tmp_path / "canvas-zip", {"bob_102_8000_kvs.zip": zipped(files)}),
         folder("moodle", "Jo Doe_3_assignsubmission_file_/"),
     ]
-    found = scores(tests, "--submissions", *routes)
+    found = scores(tests, "--submissions", *routes, "--platform", "canvas")
     found["gradescope"] = sum(test["score"] for test in gradescope(tests, finder)["tests"])
     assert [*found.values()] == [1] * (len(routes) + 1), found
     assert {os.access(tmp_path / "folder" / file, os.X_OK) for file in files} == {has_modes}

@@ -148,8 +148,8 @@ def test_adjustable_settings_are_no_edit() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [
-        ('"version": 4', '"version": 5', "from a newer release"),
-        ('"version": 4', '"version": 0', "is damaged"),
+        ('"version": 5', '"version": 6', "from a newer release"),
+        ('"version": 5', '"version": 0', "is damaged"),
         ('"works"', '"other"', "is damaged"),
         ('"gained": 4', '"gained": "4"', "is damaged"),
         ('"seconds": 0', '"seconds": "0"', "is damaged"),
@@ -202,5 +202,5 @@ def test_stored_values() -> None:
     with pytest.raises(TypeError):
         from_json(str, 1, Path())
     grade("in/ann", "csv tap")
-    assert '"starved"' not in RECORD.read_text() and '"is_whole": true' in RECORD.read_text()
+    assert '"starved"' not in RECORD.read_text() and '"is_withdrawn": false' in RECORD.read_text()
     assert Path("marks.tap").read_text().splitlines()[-1].startswith("# made from a record")

@@ -76,7 +76,7 @@ class TypedScore:
 
 def run(*arguments: Any, **options: Any) -> tuple[list[str], set[str]]:
     """Grade without errors. Return the teacher's list and who was graded."""
-    outcome = record_runs.run(*arguments, **options)
+    outcome = record_runs.run(*arguments, **options, platform="canvas")  # A download may have only one student.
     assert outcome.errors == []
     return outcome.attention, outcome.graded
 

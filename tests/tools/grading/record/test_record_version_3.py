@@ -1,49 +1,28 @@
 """Reading the records of release 0.12.0 and earlier, which are in tests/promises/stored/."""
 
-import shutil
 from pathlib import Path
 
 import pytest
-from support.course import CSV, RECORD, class_list, grade, marks, score
+from support.course import CSV, RECORD, class_list, marks, refusal, score
+from support.stored_courses import enter, in_empty_folder, regrade  # noqa: F401 (a fixture)
 
-from scripts.dev.driver import ROOT
 from tools.grading.intake.submissions import Cause
-from tools.grading.judging.marking import mark
 from tools.grading.judging.suite import read_suite
 from tools.grading.record.grading_run import GradingRun
 from tools.grading.record.outputs import GradeOutputs
 from tools.grading.record.record import stamp_of
 from tools.grading.record.record_file import read_record
-from tools.grading.record.recorded_submission import result_to_record
 from tools.grading.record.student_keys import KeyKind, StudentKey
-from tools.grading.results.scoring import CaseResult, result_of
-from tools.grading.running.program import RunResult
 
-MERGED = {"Assignment": 2, "kvs_assignment": 2, "hw": None}
+MERGED = {"Assignment_1": 2, "kvs_assignment_2": 2, "hw_3": None}
 EARNED = {
     **{"Assignment_1_20260011_AnnLee": 4, "Assignment_1_20260022_BobRay": 2, "cy": 4, "di": 2},
     **{"hw_3_20260055_master": 4, "hw_3_20260066_master": 2},
 }
 
 
-@pytest.fixture
-def enter(tmp_path, monkeypatch):
-    return lambda name: monkeypatch.chdir(shutil.copytree(ROOT / "tests/promises/stored" / name, tmp_path / "course"))
-
-
-def judge(submission, test):
-    """Mark what the submission's only file would echo."""
-    (file,) = submission.origin.rglob("master")
-    run = RunResult(file.read_bytes().partition(b"\n")[2].replace(b"echo ", b""), b"", "ended")
-    return result_to_record(submission, result_of(submission, [CaseResult(test, 1, (mark(test, run),), 0)], [test]))
-
-
-def regrade(paths):
-    return grade(paths, test=read_suite(Path("tests")).cases[0], judge=judge)
-
-
 @pytest.mark.parametrize("version", [1, 2, 3, 4])
-def test_causes_and_students_of_each_version(enter, version):
+def test_causes_and_students_of_each_version(version):
     enter(f"record-{version}")
     if version == 1:
         suite = read_suite(Path("tests"))
@@ -59,7 +38,7 @@ def test_causes_and_students_of_each_version(enter, version):
     assert student == StudentKey(KeyKind.ID, "102") or (version, student) == (1, StudentKey(KeyKind.NAME, "Bob"))
 
 
-def test_other_causes_and_keys(enter):
+def test_other_causes_and_keys():
     enter("record-3-cases/causes")
     record = read_record(RECORD, Path("tests"), [])
     causes = {work.source.path.name: work.result.cause for work in record.works}
@@ -69,32 +48,30 @@ def test_other_causes_and_keys(enter):
     assert entry.count("grade it again") == 1
 
 
-def test_merged_rows_open_and_are_corrected(enter):
+def test_merged_rows_open_and_are_corrected():
     enter("record-3-cases/merged")
     regrade("")
     assert marks() == MERGED
-    outcome = regrade("in/*")
+    assert "--platform none" in regrade("in/*", refusal)
+    outcome = regrade("in/*", platform="none")
     assert (marks(), outcome.attention) == (EARNED, [])
     assert [warning.split()[2] for warning in outcome.warnings] == [*MERGED]
 
 
-@pytest.mark.parametrize("order", [1, -1])
-def test_merged_rows_are_corrected_one_student_at_a_time(enter, order):
+def test_merged_row_is_divided_only_as_a_whole():
     """Until a student's own work is graded, the student has no mark: neither another's, nor 0."""
     enter("record-3-cases/merged")
-    earned = {name: points for name, points in EARNED.items() if name.startswith(("Assignment", "hw"))}
-    class_list(";".join(f"{name},{name}!" for name in earned))
-    graded = {}
-    for name in [*earned][::order]:
-        regrade(f"in/{name}")
-        graded[name] = earned[name]
-        assert {one: marks()[f"{one}!"] for one in earned} == dict.fromkeys(earned) | graded
-    assert marks().keys() == {*(f"{name}!" for name in earned), "kvs_assignment"}
+    class_list("Assignment_1_20260011_AnnLee,Ann;Assignment_1_20260022_BobRay,Bob")
+    regrade("")
+    assert (marks()["Ann"], marks()["Bob"]) == (None, None)
+    assert regrade("in/*AnnLee", refusal).endswith("so give in/Assignment_1_20260022_BobRay too")
+    regrade("in/Assignment*")
+    assert (marks()["Ann"], marks()["Bob"]) == (4, 2)
 
 
-def test_hand_mark_of_a_merged_row_passes_to_nobody(enter):
+def test_hand_mark_of_a_merged_row_passes_to_nobody():
     enter("record-3-cases/merged")
-    score("hw", 3)
+    score("kvs_assignment", 3)
     for _ in range(2):
-        (entry,) = regrade("in/*").attention
-        assert marks() == EARNED | {"hw_3": 3} and entry.startswith("hw_3: its hand mark is 3")
+        (entry,) = regrade("in/*", platform="none").attention
+        assert marks() == EARNED and entry.startswith("the hand mark 3 of the former row kvs_assignment_2 ")

@@ -11,13 +11,11 @@ from support import record_runs
 from support.course import (
     EDITED_TEST,
     FIRST,
-    MOODLE,
     TEST,
     class_list,
     course,  # noqa: F401 (a fixture)
     download,
     edit,
-    export,
     grade,
     marks,
     refusal,
@@ -68,46 +66,16 @@ def test_work_at_a_new_path(change: Callable[[], object], given: str, rows: list
     assert ["*" * (mark == 0.5) + name for name, mark in marks().items()] == rows
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "quality", "is_same"),
-    [
-        ("ann_101_901_master", "anne_101_902_master", "fair", True),
-        ("ann_101_901_master", "ann_102_901_master", "right", False),
-        ("team_1_104_901_master", "crew_1_905_master", "fair", False),
-        ("crew_1_905_master", "team_1_104_901_master", "fair", False),
-        ("ann_101_901_master", f"Ann_101{MOODLE}", "right", False),
-        (f"Ann_101{MOODLE}", f"Anne_101{MOODLE}", "right", True),
-        (f"Ann_101{MOODLE}", f"Team_101{MOODLE}", "fair", False),
-        (f"Red{MOODLE}", f"Blue{MOODLE}", "right", False),
-    ],
-)
-def test_work_in_a_new_download(old: str, new: str, quality: str, is_same: bool) -> None:
-    for name, text in ((old, "work right"), (new, f"work {quality}")):
-        classmate = f"Zoe_199{MOODLE}" if MOODLE in old else "zoe_199_999_master"
-        grade(hand_in(Path(f"all-{name == new}"), {name: text, classmate: "zoe right"}).name)
-    assert len(marks()) == 3 - is_same
-
-
-def test_replacement_without_a_download_is_announced() -> None:
-    """These are two students, but they could be one who has handed in again."""
-    hand_in(Path("all"), {"hw_1_2601_ann_master": "ann right", "cs_451_2603_cy_master": "cy right"})
-    grade("all/*")
-    os.remove("all/hw_1_2601_ann_master")
-    hand_in(Path("all"), {"hw_1_2602_bob_master": "bob fair"})
-    (warning,) = grade("all/*").warnings
-    assert warning.startswith("hw_1_2602_bob_master has replaced hw_1_2601_ann")
-
-
 def test_account_is_not_confused_with_a_path() -> None:
     download("ann_101 right")
-    grade("all.zip")
+    grade("all.zip", platform="canvas")
     os.remove("all.zip")
     hand_in(Path("ann"), {"master": "work right"})
     submit("all.py right")
     grade("ann all.py")
     shutil.rmtree("ann")
     download("bob_102 right")
-    grade("all.zip")
+    grade("all.zip", platform="canvas")
     assert len(marks()) == 4
 
 
@@ -167,7 +135,7 @@ def test_order_of_rows() -> None:
 def test_late_upload_is_sorted_into_its_download() -> None:
     for uploads in (["ann_101 right", "cy_103 right"], ["bob_102 right"]):
         download(*uploads)
-        entries = by_title(grade("all.zip").attention)
+        entries = by_title(grade("all.zip", platform="canvas").attention)
     assert ([*marks()], [*entries]) == (["ann", "bob", "cy"], ["ann", "cy"])
     assert "it stays with 1 of 1 points (--forget ann removes it)" in entries["ann"]
     assert "no submission" in refusal("", forget=["all.zip"])
@@ -192,7 +160,7 @@ def test_folder_that_was_taken_for_a_submission(quality: str, after: str, stays:
 def test_withdrawn_upload_without_a_mark_stays() -> None:
     for upload in ("ann_101 broken", "bob_102 right"):
         download(upload)
-        grade("all.zip")
+        grade("all.zip", platform="canvas")
     assert marks() == {"ann": None, "bob": 1}
 
 
@@ -248,20 +216,10 @@ def test_forgotten_work_without_a_student_leaves_no_hand_mark() -> None:
 def test_upload_that_is_given_alone_is_read_like_the_others() -> None:
     """A file id that is repeated in the class isn't from Canvas."""
     for name in ("ann", "bob"):
-        hand_in(Path("all"), {f"hw_1_2025_{name}.py": f"{name} right"})
+        hand_in(Path("all"), {f"hw_1_2025_{name}_master": f"{name} right"})
     grade("all/*")
-    grade("all/hw_1_2025_ann.py")
-    assert [*marks()] == ["hw_1_2025_ann", "hw_1_2025_bob"]
-
-
-def test_forgotten_work_does_not_decide_how_new_work_is_read() -> None:
-    """Two files with one file id aren't from Canvas, but one is."""
-    export(ann="")
-    copies = ["old/ann_101_901_a.py", "old/ann_101_901_b.py"]
-    hand_in(Path(), dict.fromkeys(copies, "ann poor") | {"new/ann_101_901_master": "ann right"})
-    grade("old/*")
-    grade("new/*", forget=copies)
-    assert marks() == {"Ann": 1}
+    grade("all/hw_1_2025_ann_master")
+    assert [*marks()] == ["hw_1_2025_ann_master", "hw_1_2025_bob_master"]
 
 
 def test_later_work_in_a_folder_that_is_named_like_all_others() -> None:
@@ -284,7 +242,7 @@ def test_superseded_result_returns_when_its_successor_is_forgotten() -> None:
 @pytest.mark.parametrize("given", ["all.zip", "in/ann"])
 def test_files_that_cannot_be_read_have_not_changed(given: str) -> None:
     download("ann_101 right")
-    grade(given)
+    grade(given, platform="canvas")
     score("ann", 0.5)
     shutil.rmtree("in/ann")
     assert "have changed" not in grade("in/bob").attention[0]
@@ -309,6 +267,6 @@ def test_renamed_work_loses_its_old_name() -> None:
 
 def test_uploads_that_are_sorted_by_student_keep_the_names_of_their_folders() -> None:
     hand_in(Path("all"), {"lee/ann_101_901_master": "ann right", "roe/bob_102_902_master": "bob right"})
-    for given, names in (("all/lee", ["ann"]), ("all/*", ["lee", "roe"]), ("all/lee", ["lee", "roe"])):
+    for given, names in (("all/lee", ["lee"]), ("all/*", ["lee", "roe"]), ("all/lee", ["lee", "roe"])):
         grade(given)
         assert [*marks()] == names

@@ -40,24 +40,10 @@ def whole_class() -> list[SubmissionResult]:
     witness = RunViolation(Kind.MONOTONIC_READS, 5, "Stale.", lines=(4, 5))
     stale = Mark(False, 0, 1, (wrong(4), wrong(5)), ("Stale.",), (witness,), excerpt=((2, ""), (4, "a:x"), (5, "a:y")))
     crash = Mark(False, 0, 1, notes=("It crashed.",), violations=(RunViolation(Kind.CRASH, 0, "", lines=(2,)),))
+    tie = Mark(False, 0, 1, (TIE,), ("A note.",), output="hello", suggested_pattern="x")
     ann = results(
         ("passed", short, (PASSED._replace(notes=("It left a process.",)),)),
-        (
-            "tie",
-            short,
-            (
-                Mark(
-                    False,
-                    0,
-                    1,
-                    (TIE,),
-                    ("A note.",),
-                    output="hello",
-                    suggested_pattern="x",
-                    alignment=Alignment.AMBIGUOUS,
-                ),
-            ),
-        ),
+        ("tie", short, (tie._replace(alignment=Alignment.AMBIGUOUS),)),
         ("many", long, (Mark(False, 50, 59, many, excerpt=((2, ""), (3, "a:x"))),)),
         ("stale", long, (stale,)),
         ("crash", long, (crash._replace(excerpt=((2, ""),), rerun_limit=RerunLimit.OUT_OF_TIME),)),

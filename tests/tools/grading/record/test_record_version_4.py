@@ -1,0 +1,66 @@
+"""The records of release 0.13.0 open whole, and a whole download repairs their duplicate and split rows."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+from support.course import RECORD, forgettable, marks, refusal, score
+from support.stored_courses import enter, in_empty_folder, regrade  # noqa: F401 (a fixture)
+
+REPAIRED = {"ada": 4, "bix": 3, "di": 2, "hal": 4, "team_1": 4, "hw_1_2601_cy": 4}
+
+
+def test_other_students_are_graded_before_the_repair():
+    enter("record-4-cases/canvas")
+    before = sorted(map(str, marks().values()))
+    entries = regrade("first/ada*").attention
+    assert sorted(map(str, marks().values())) == before and any("show one account" in entry for entry in entries)
+
+
+def test_whole_download_joins_the_rows():
+    enter("record-4-cases/canvas")
+    for _ in range(2):
+        bix, readme = regrade("all").attention
+        assert marks() == REPAIRED and bix.startswith("bix: its hand mark is 3")
+        assert readme.startswith("the hand mark 0 of the former row hal_LATE_108_9031_README ")
+    assert len(regrade("", forget=next(forgettable(readme))).attention) == 1
+
+
+@pytest.mark.parametrize(("other", "mark", "listed"), [(3, 3, 1), (1, 2, 3)])
+def test_hand_marks_that_contradict_each_other_are_listed(other, mark, listed):
+    enter("record-4-cases/canvas")
+    score(next(title for title, points in marks().items() if "bix" in title and points == 2), other)
+    entries = regrade("all").attention
+    assert (marks()["bix"], sum("former row" in entry for entry in entries)) == (mark, listed)
+
+
+def test_emptied_hand_mark_does_not_return():
+    enter("record-4-cases/canvas")
+    for title in [title for title, points in marks().items() if points in (0, 3)]:
+        score(title, "")
+    assert (regrade("all").attention, marks()) == ([], REPAIRED | {"bix": 2})
+
+
+def test_account_that_only_a_name_suggested_is_forgotten():
+    enter("record-4-cases/canvas")
+    shutil.copy("mail/hw_1_2601_cy", "mail/hw_1_2602_di")
+    assert "(the row hw_1_2601_cy)" in regrade("mail/*di", refusal)
+
+
+def test_newest_moodle_work_counts_and_the_student_keeps_the_hand_mark():
+    enter("record-4-cases/moodle")
+    outcome = regrade("all")
+    assert (marks(), len(outcome.sheet.record.works)) == ({"Ada": 4, "Hal": 3}, 2)
+    score("Hal", "")
+    assert "was skipped" in regrade("two").warnings[0] and marks()["Hal"] == 4
+
+
+def test_remains_of_a_divided_row_give_their_hand_mark_to_nobody():
+    enter("record-4-cases/canvas")
+    data = json.loads(RECORD.read_text())
+    (work,) = [work for work in data["works"] if work["source"]["path"].startswith("late/bix")]
+    work["result"] = {"problem": "it was made of paths that may be several students' work", "cause": "SPLIT"}
+    Path(RECORD).write_text(json.dumps(data))
+    entries = regrade("all").attention
+    assert marks()["bix"] == 2 and sum("the hand mark 3 of the former row" in entry for entry in entries) == 1
