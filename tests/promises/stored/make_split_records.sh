@@ -35,9 +35,9 @@ grade() { "$daadkvs" grade tests --quiet --csv marks.csv --submissions "$@" || t
     grade first/*
     grade late/bix*
     grade all/*_10[1249]_*
-    grade late/hal* mail/*
+    grade late/hal*
     sed -i -E 's/^(late.bix[^,]*),[^,]*/\1,3/; s/^([^,]*README[^,]*),[^,]*/\1,0/' marks.csv
-    grade first/ada*
+    grade mail/*
 )
 ( # Hal has handed in three times. He has two rows in the record, and the second version counts. The teacher has just typed
   # a hand mark for him.

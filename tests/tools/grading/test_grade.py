@@ -107,7 +107,9 @@ def hand_in(folder: Path, peer: str) -> Path:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("namespaces", [True, False], ids=["namespaces", "no-namespaces"])
+@pytest.mark.parametrize(
+    "namespaces", [True, pytest.param(False, marks=pytest.mark.search)], ids=["namespaces", "no-namespaces"]
+)
 def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
     """A wrong answer is judged alike in both modes, so only one has those programs."""
     marks = {peer: mark for peer, mark in MARKS.items() if namespaces or peer not in WRONG_ANSWERS}
@@ -227,7 +229,9 @@ def test_program_on_path(tests: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [" --gossip-interval 0", " --no-such-option"])
+@pytest.mark.parametrize(
+    "options", [" --gossip-interval 0", pytest.param(" --no-such-option", marks=pytest.mark.search)]
+)
 def test_warm_start_gives_same_marks(tests: Path, options: str) -> None:
     own = str(ROOT / "master.py")
     (warm,) = results(tests, "--only", "sessions", "--master", f"{own}{options}").values()

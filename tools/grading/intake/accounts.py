@@ -104,14 +104,16 @@ def _effects_of_canvas(
     for entry, upload in unsettled.items():
         by_id[upload.account.id].append(entry)
         ids_in[_own_path(entry)].add(upload.account.id)
-    rows = _Rows(recorded)
+    rows = _index_rows(recorded)
     students = _students_by_key(roster)
     settled = {account.id: account.name for account in accounts if account.platform is not Platform.MOODLE}
 
     for user_id, entries in by_id.items():
         first = entries[0]
-        account = unsettled[first].account
-        owners = [f"the row {name}" for name in dict.fromkeys(rows.rivals_of(first, unsettled[first]))]
+        upload, account = unsettled[first], unsettled[first].account
+        paths = _own_path(first), first.place
+        related = (*rows[user_id], *rows[account.name], *rows[paths[0]])
+        owners = sorted({f"the row {row.title}" for row in related if _depends_on_reading(row, upload, *paths)})
         if user_id in settled:
             owners.append(settled[user_id])
         keys = (user_id, account.name, f"{account.name}_{user_id}")
@@ -129,31 +131,37 @@ def _students_by_key(roster: Roster | None) -> dict[str, str]:
     return {student.id if ids else normalise(student.submission): student.name for student in students}
 
 
-class _Rows:
-    """The work in the record whose names have Canvas's form."""
+class _Row(NamedTuple):
+    """Work in the record whose names have Canvas's form."""
 
-    def __init__(self, recorded: Sequence[SubmissionSource]) -> None:
-        self._by_id_or_name = defaultdict(list)
-        for title, source in zip(names_of(recorded), recorded, strict=True):
-            for account in source.named_accounts:
-                if account.platform is not Platform.MOODLE:
-                    for key in (account.id, account.name, source.address):
-                        self._by_id_or_name[key].append((title, source, account))
+    title: str
+    source: SubmissionSource
+    account: Account
+    """Its account, or one that its names would show."""
+    file_ids: set[int]
 
-    def rivals_of(self, entry: Entry, upload: Upload) -> Iterator[str]:
-        """Name the rows that an entry would replace under only one of its two readings."""
-        own, address = upload.account, SubmissionSource(_own_path(entry)).address
-        for key in (own.id, own.name, address):
-            for title, source, account in self._by_id_or_name[key]:
-                file_ids = source.file_ids(account.name)
-                is_in_same_place = source.address == address or source.parts == (entry.place,)
-                if is_in_same_place and not source.account:  # As a submission of its own, the entry replaces it.
-                    is_rival = own not in source.named_accounts or upload.file_id < max(file_ids, default=0)
-                else:
-                    is_same_group = account.name == own.name and upload.file_id in file_ids
-                    is_rival = account == own or is_same_group or (source.account is not None and key != address)
-                if is_rival:
-                    yield title
+
+def _index_rows(recorded: Sequence[SubmissionSource]) -> defaultdict[str | Path, list[_Row]]:
+    """Index the rows by the id and the name of their account and, if that is only a name, by their path."""
+    rows = defaultdict[str | Path, list[_Row]](list)
+    for title, source in zip(names_of(recorded), recorded, strict=True):
+        paths = [] if source.account else [source.path]
+        for account in source.named_accounts:
+            if account.platform is not Platform.MOODLE:
+                row = _Row(title, source, account, source.file_ids(account.name))
+                for key in (account.id, account.name, *paths):
+                    rows[key].append(row)
+    return rows
+
+
+def _depends_on_reading(row: _Row, upload: Upload, own_path: Path, place: Path) -> bool:
+    """Check whether an entry would replace a row under only one of its two readings."""
+    if row.source.account:  # It has the same id or the same name.
+        return True
+    if row.source.path == own_path or row.source.parts == (place,):  # The path alone would replace it.
+        return upload.account not in row.source.named_accounts or upload.file_id < max(row.file_ids, default=0)
+    is_same_group = row.account.name == upload.account.name and upload.file_id in row.file_ids
+    return row.account == upload.account or is_same_group
 
 
 def _own_path(entry: Entry) -> Path:
@@ -165,8 +173,7 @@ def _submissions(
     entries: Sequence[Entry], accounts: Collection[Account], scratch: Path
 ) -> Iterator[tuple[SubmissionSource, Submission]]:
     """Group the entries. Those of an account stay apart if they are from different downloads."""
-    owners = {entry: entry.upload.account for entry in entries if entry.upload and entry.upload.account in accounts}
-    opened = {entry.given for entry in owners}
+    opened = {entry.given for entry in entries if entry.upload and entry.upload.account in accounts}
     groups: defaultdict[Hashable, list[Entry]] = defaultdict(list)
     by_given = defaultdict(list)
     for entry in entries:

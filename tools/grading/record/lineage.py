@@ -58,7 +58,7 @@ def by_account(recorded: _Works, found: _Works, exported: Collection[Account]) -
 def _is_same_group(former: Account, lineage: Lineage, work: RecordedSubmission, exported: Collection[Account]) -> bool:
     """Recognise a Canvas group that is now filed under another member. Its name alone could be a namesake's."""
     account = work.source.account
-    if not account or account.platform is not Platform.CANVAS or former != account._replace(id=former.id):
+    if not account or former.name != account.name or {former.platform, account.platform} != {Platform.CANVAS}:
         return False
     if former in exported or account in exported:
         return False
@@ -71,7 +71,7 @@ def _is_same_group(former: Account, lineage: Lineage, work: RecordedSubmission, 
 def _is_same_user(former: Account, lineage: Lineage, work: RecordedSubmission, _: Collection[Account]) -> bool:
     """Recognise an account whose name was corrected, or is no longer hidden."""
     account = work.source.account
-    if not account or not account.id or former != account._replace(name=former.name):
+    if not account or not account.id or (former.id, former.platform) != (account.id, account.platform):
         return False
     return any(one.source.account for one in (*lineage.recorded, *lineage.given))
 

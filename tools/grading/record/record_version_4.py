@@ -49,8 +49,10 @@ def _with_certain_accounts(works: list[_Json], keys: list[_Json]) -> set[str]:
     for work in works:
         by_folder[os.path.dirname(work["source"]["path"])].append(work)
         if account := work["source"].get("account"):
-            is_in_download = account.get("evidence") == "DOWNLOAD" and account.get("id_is_certain", True)
-            if account["platform"] == "MOODLE" or is_in_download or (work["id"], account["id"]) in matched:
+            evidence = account.get("evidence", "NAME")
+            is_in_download = evidence == "DOWNLOAD" and account.get("id_is_certain", True)
+            is_matched = evidence != "NAME" and (work["id"], account["id"]) in matched
+            if account["platform"] == "MOODLE" or is_in_download or is_matched:
                 certain.add(work["id"])
     for neighbours in by_folder.values():  # as given with `download/*`
         accounts = [work["source"].get("account") or {} for work in neighbours]
@@ -76,11 +78,9 @@ def _convert_source(source: _Json, is_certain: bool) -> None:
     if is_certain:
         return
     source["account"] = None
-    if not source.get("is_whole", True):  # No path is this work alone, and it may be several students'.
-        is_folder_of_parts = path not in source["parts"]
-        name = f"{account['name']}_{account['id']}"
-        source["path"] = os.path.join(path if is_folder_of_parts else os.path.dirname(path), name)
-        source["is_file"] = False
+    if not source.get("is_whole", True):  # It may be several students' work, so none of its paths may name it.
+        folder = os.path.dirname(path) if path in source["parts"] else path
+        source |= {"path": os.path.join(folder, f"{account['name']}_{account['id']}"), "is_file": False}
 
 
 def _convert_remains(record: _Json, rows: list[_Json], keys: list[_Json]) -> None:

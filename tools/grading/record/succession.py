@@ -85,7 +85,8 @@ class Succession:
         if not newest:
             return
         if account := newest.source.account:
-            older = {digest for work in (*lineage.recorded, *candidates) for digest in (work.digest, *work.replaced)}
+            older = {digest for old in lineage.recorded for digest in old.replaced}
+            older |= {work.digest for work in (*lineage.recorded, *candidates) if not _is_selection(newest, work)}
             newest = replace(newest, replaced=tuple(sorted(older - {newest.digest})))
             if len(lineage.recorded) > 1 or any(old.source.account != account for old in lineage.recorded):
                 rows = abbreviate([f"{self._names[old.id]} ({_where(old)})" for old in lineage.recorded])
@@ -134,6 +135,12 @@ def _why_older(work: RecordedSubmission, lineage: Lineage) -> str:
         if work.digest in old.replaced and not is_uploaded_again:
             return f"the record has already replaced it, and has newer work from {_where(old)}"
     return ""
+
+
+def _is_selection(work: RecordedSubmission, other: RecordedSubmission) -> bool:
+    """Check whether the teacher has given only some files of another version, as with `download/*.py`."""
+    names, all_names = ({part.name for part in one.source.parts} for one in (work, other))
+    return work.source.path in work.source.parts and names < all_names
 
 
 def _where(work: RecordedSubmission) -> str:

@@ -77,7 +77,7 @@ def run_term(term, repeats_option, counts):
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_student_has_one_row_with_the_newest_mark(tmp_path, monkeypatch, request, kind, has_export):
     counts = Counter()
-    for seed in range(request.config.getoption("seeds")):
+    for seed in range(request.config.getoption("seeds") * (20 if request.config.getoption("search") else 1) // 2):
         monkeypatch.chdir(hand_in(tmp_path / str(seed), {}))
         counts["terms"] += 1
         run_term(Term(Random(f"{seed} {kind} {has_export}"), kind, has_export), seed % 2, counts)

@@ -88,7 +88,7 @@ def test_missing_tool_is_one_error(tests: Path, tmp_path: Path, setting: str) ->
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+@pytest.mark.parametrize("check", [pytest.param("outputs", marks=pytest.mark.search), "guarantees"])
 def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\ncheck = '{check}'\n"})
     folder = hand_in(tmp_path / "in", {"ann.py": "import coursework", "bob.py": "print('a:c')"})

@@ -38,7 +38,24 @@ def suite(folder: Path, build: str) -> Path:
     return hand_in(folder / "tests", {"a.txt": SCRIPT, "tests.toml": "[defaults]\n" + (build and f'build = "{build}"')})
 
 
-@pytest.mark.parametrize(("program", "has_modes"), [*((name, False) for name in PROGRAMS), ("crlf", True)])
+def test_every_program_works_as_a_canvas_upload(tmp_path: Path) -> None:
+    """That route loses the modes, and may rename files."""
+    files, settings = {}, ""
+    for user, (build, program) in enumerate(PROGRAMS.values(), 101):
+        files |= {f"user{user}_{user}_{user}{at}_{name}": text for at, (name, text) in enumerate(program.items())}
+        settings += f'[submissions.user{user}]\nbuild = "{build}"\n'
+    tests = hand_in(tmp_path / "tests", {"a.txt": SCRIPT, "tests.toml": settings})
+    found = scores(tests, "--submissions", hand_in(tmp_path / "download", files, executable=False))
+    assert [*found.values()] == [1] * len(PROGRAMS), found
+
+
+@pytest.mark.parametrize(
+    ("program", "has_modes"),
+    [
+        *(pytest.param(name, False, marks=[pytest.mark.search] * (name != "find")) for name in PROGRAMS),
+        pytest.param("crlf", True, marks=pytest.mark.search),
+    ],
+)
 def test_every_route_gives_the_same_mark(program: str, has_modes: bool, tmp_path: Path, public_folder: Path) -> None:
     build, files = PROGRAMS[program]
     tests = suite(public_folder, build)

@@ -79,6 +79,7 @@ def score(title: str, cell: str) -> None:
     path.write_text(re.sub(rf"(?m)^({title}),[^,]*", rf"\1,{cell}", path.read_text()))
 
 
+@pytest.mark.search
 def test_one_student_again(course: Path) -> None:
     os.remove("tests/tests.toml")
     run("ann bob cy")
@@ -108,6 +109,7 @@ def without_class(*paths: str) -> subprocess.CompletedProcess[str]:
     return grade(Path("tests").absolute(), "--csv", "out/csv", "--submissions", *paths)
 
 
+@pytest.mark.search
 def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     hand_in(course / "in", {"anne/master.py": WRONG, "bob/master.py": WRONG, "cy.py": CORRECT, "notes.py": CORRECT})
     without_class("in")  # by mistake
@@ -127,6 +129,7 @@ def test_work_that_is_renamed_replaced_or_deleted(course: Path) -> None:
     assert marks("csv") == {"ann": 0.5, "bob": 1}
 
 
+@pytest.mark.search
 def test_upload_is_no_class_list(course: Path) -> None:
     run("ann bob cy", ["csv", "gradebook"])
     before, done = (
@@ -136,6 +139,7 @@ def test_upload_is_no_class_list(course: Path) -> None:
     assert (done.returncode, files()) == (2, before) and "out/gradebook: it is an upload" in done.stderr
 
 
+@pytest.mark.search
 def test_other_tests(course: Path) -> None:
     run("bob", ["csv"])
     before = files()
@@ -148,6 +152,7 @@ def test_other_tests(course: Path) -> None:
         assert (done.returncode, done.stdout, files()) == (2, "", before) and cause in done.stderr
 
 
+@pytest.mark.search
 def test_new_comment_in_a_test_leaves_the_other_pages(course: Path) -> None:
     run("ann bob", ["csv", "feedback"])
     before = Path("out/feedback/=Ann.html").read_text()
@@ -156,6 +161,7 @@ def test_new_comment_in_a_test_leaves_the_other_pages(course: Path) -> None:
     assert Path("out/feedback/=Ann.html").read_text() == before
 
 
+@pytest.mark.search
 def test_run_without_a_record_loses_no_marks(course: Path) -> None:
     """test_replacing_outputs.py tries each form alone."""
     forms = sorted({*FORMS} - {"csv", "gradebook"})
@@ -209,6 +215,7 @@ SPOILT = [
 """test_csv_edits.py, test_replacing_outputs.py and test_record_file.py have more."""
 
 
+@pytest.mark.search
 def test_nothing_is_destroyed(course: Path) -> None:
     run("bob")
     for name, old, new, cause in SPOILT:
@@ -229,6 +236,7 @@ def test_nothing_is_destroyed(course: Path) -> None:
     assert files() == before
 
 
+@pytest.mark.search
 def test_csv_that_was_saved_in_a_code_page(course: Path) -> None:
     hand_in(course, {"export.csv": "submission,name\nann,Иван Петров\nbob,Bob\n".encode("cp1251")})
     assert "Windows-1251 was assumed" in run("ann bob", ["csv"]).stdout
@@ -266,7 +274,9 @@ def test_page_replaces_no_other_file(course: Path) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
-@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM], ids=lambda signum: signum.name)
+@pytest.mark.parametrize(
+    "signum", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.search)], ids=lambda signum: signum.name
+)
 def test_signal_writes_those_who_are_finished(course: Path, signum: signal.Signals) -> None:
     hangs = "import time\ntime.sleep(1000)\n"
     hand_in(course, {"ann/master.py": CORRECT, "bob/master.py": hangs, "cy/master.py": hangs})

@@ -581,5 +581,6 @@ class Semester(RuleBasedStateMachine):
 
 
 @pytest.mark.long
-def test_outputs_are_those_of_a_first_run() -> None:
-    run_state_machine_as_test(Semester, settings=settings(max_examples=20, stateful_step_count=25))
+@pytest.mark.parametrize("examples", [6, pytest.param(60, marks=pytest.mark.search)])
+def test_outputs_are_those_of_a_first_run(examples: int) -> None:
+    run_state_machine_as_test(Semester, settings=settings(max_examples=examples, stateful_step_count=25))

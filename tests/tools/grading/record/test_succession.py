@@ -42,6 +42,11 @@ def test_replaced_work_is_skipped() -> None:
     ]
 
 
+def test_all_files_count_again_after_some_of_them() -> None:
+    hand_in(Path(download("all", "hal_108_930_master", "fair")), {"hal_108_929_README.md": ""})
+    assert [grade(given).warnings for given in ("all", "all/hal*master", "all")] == [[], [], []]
+
+
 def test_otherwise_the_last_counts() -> None:
     moodle("poor", "fair")
     assert grade("d2 d1").warnings == ["the work of Hal (8) in d2 was skipped, because d1 was given after it"]

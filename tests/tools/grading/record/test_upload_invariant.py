@@ -95,8 +95,8 @@ class Course:
 
 @pytest.mark.long
 @pytest.mark.parametrize("platform", PLATFORMS)
-def test_upload_changes_only_the_cells_of_its_marks(tmp_path: Path, platform: str) -> None:
-    for seed in range(12):
+def test_upload_changes_only_the_cells_of_its_marks(tmp_path: Path, platform: str, request) -> None:
+    for seed in range(12 if request.config.getoption("search") else 4):
         print("seed", seed)
         course = Course(tmp_path / str(seed), platform, Random(seed))
         steps: list[Callable[[], None]] = [course.export, course.type_mark, *[course.edit_on_platform] * 2]

@@ -123,6 +123,14 @@ def test_upload_has_the_form_that_canvas_reads(tmp_path: Path) -> None:
     assert entered(tmp_path, export) == ("Student,ID,Store (7)\nAnn,1,5.00\n", [""])
 
 
+def test_upload_restores_the_ids_that_pandas_has_saved(tmp_path: Path) -> None:
+    export = "Student,ID,SIS User ID,Section,Store (7)\nPoints Possible,,,,10.0\nAnn,101.0,2601.0,A,\n"
+    roster = read_roster(hand_in(tmp_path, {"class.csv": export}) / "class.csv")
+    gradebook = Gradebook(roster, 1)
+    gradebook.enter(next(roster.students()), 1)
+    assert gradebook.to_text().endswith("\nAnn,101,2601,A,10.00\n")
+
+
 def test_upload_keeps_all_columns_that_identify_a_student(tmp_path: Path) -> None:
     """Canvas finds the column Section by counting those before it."""
     names = "LastName,FirstName,ID,SIS User ID,SIS Login ID,Integration ID,Root Account,Section"
@@ -263,7 +271,7 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
     ],
 )
 def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) -> None:
-    written, stdout = filled(tests, export, {file: CORRECT})
+    written, stdout = filled(tests, export, {file: CORRECT}, "--platform", "canvas")
     (line,) = stdout.partition("Needs your attention:\n")[2].splitlines()
     assert written == "Student,ID,Section,Store (7)\n" and reason in line
 
