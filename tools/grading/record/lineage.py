@@ -23,6 +23,11 @@ class Lineage:
     recorded: list[RecordedSubmission] = field(default_factory=list)
     given: list[RecordedSubmission] = field(default_factory=list)
 
+    def extend(self, other: Lineage) -> None:
+        """Add the versions that had another name or id."""
+        self.recorded += other.recorded
+        self.given += other.given
+
 
 def by_account(recorded: _Works, found: _Works, exported: Collection[Account]) -> list[Lineage]:
     """Return a lineage for each account that was *found*. *exported* has the students of Canvas's export."""
@@ -38,12 +43,14 @@ def by_account(recorded: _Works, found: _Works, exported: Collection[Account]) -
     for download in downloads.values():
         present = dict(download)
         absent = [account for account in lineages if account not in present]
-        for is_same in (_is_same_group, _is_same_user):
-            for account in [account for account in present if account not in lineages]:
-                formers = (one for one in absent if is_same(one, lineages[one], present[account], exported))
-                if former := next(formers, None):
+        # Two groups whose names differ only in punctuation look like one, unless a download could have had both.
+        is_whole = bool(exported) and len(present) > 1
+        groups = [account for account in present if is_whole or account not in lineages]
+        for is_same, accounts in ((_is_same_group, groups), (_is_same_user, present)):
+            for account in accounts:
+                for former in [one for one in absent if is_same(one, lineages[one], present[account], exported)]:
                     absent.remove(former)
-                    lineages[account] = lineages.pop(former)
+                    lineages[account].extend(lineages.pop(former))
         for account, work in download:
             lineages[account].given.append(work)
 
@@ -64,8 +71,7 @@ def _is_same_group(former: Account, lineage: Lineage, work: RecordedSubmission, 
         return False
     versions = [one.source for one in (*lineage.recorded, *lineage.given)]
     has_same_file = any(work.source.file_ids(account.name) & one.file_ids(account.name) for one in versions)
-    is_group_name = bool(exported and account.name) and any(one.account for one in versions)
-    return has_same_file or is_group_name
+    return has_same_file or bool(exported and account.name)  # The export shows that the name is no student's.
 
 
 def _is_same_user(former: Account, lineage: Lineage, work: RecordedSubmission, _: Collection[Account]) -> bool:

@@ -97,6 +97,14 @@ def test_export_tells_a_group_from_a_student(name: str, expected: list[float | N
     assert [marks()["Ann"], marks()["Bob"]] == expected
 
 
+def test_groups_with_one_name_are_joined_only_by_a_download_that_lacks_one() -> None:
+    export(ann="", bob="")
+    hand_in(Path(download("d1", "red_101_901_master", "right")), {"red_102_902_master": "work fair"})
+    for given, expected in (("d1", 1), ("d1/red_102*", 1), (download("d2", "red_102_903_master", "fair"), None)):
+        grade(given)
+        assert (marks()["Ann"], marks()["Bob"]) == (expected, 0.75)
+
+
 def test_late_group_under_two_members_is_listed() -> None:
     for name in ("red_101_901_master", "red_102_902_master"):
         entries = grade(f"{download('d', name, 'right')}/{name}").attention
