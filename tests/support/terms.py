@@ -151,9 +151,7 @@ class Term:
 
     def _who_may_email(self) -> list[Author]:
         """Without a class list, nothing can connect an email with an upload."""
-        singles = [
-            author for author in self.authors if self._partners[author] == [author] and "groups" not in self.kind
-        ]
+        singles = [] if "groups" in self.kind else self.authors
         return [author for author in singles if self.has_export or not author.uploads]
 
     def _emailed(self, authors: list[Author]) -> Run:

@@ -109,17 +109,10 @@ def test_links_to_special_files(options, tests):
 
 
 def test_special_files_among_uploads(tests):
-    download = hand_in(tests.with_name("download"), {"bob_101_9000_master": SHELL})
+    download = hand_in(tests.with_name("download"), {"bob_101_9000_master": SHELL, "cat_102_9100_master": SHELL})
     for number, target in enumerate(filter(os.path.exists, special_files(tests.with_name("special"))), 9001):
         (download / f"bob_101_{number}_{target.name}").symlink_to(target)
-    done = grade(
-        tests,
-        "--submissions",
-        download,
-        "--platform=canvas",
-        "--fail-under=100",
-        wrapper=["prlimit", "--fsize=10000000"],
-    )
+    done = grade(tests, "--submissions", download, "--fail-under=100", wrapper=["prlimit", "--fsize=10000000"])
     assert (done.returncode, done.stderr) == (0, "")
 
 

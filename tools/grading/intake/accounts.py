@@ -145,11 +145,11 @@ def _index_rows(recorded: Sequence[SubmissionSource]) -> defaultdict[str | Path,
     """Index the rows by the id and the name of their account and, if that is only a name, by their path."""
     rows = defaultdict[str | Path, list[_Row]](list)
     for title, source in zip(names_of(recorded), recorded, strict=True):
-        paths = [] if source.account else [source.path]
+        paths: list[str | Path] = [] if source.account else [source.path]
         for account in source.named_accounts:
             if account.platform is not Platform.MOODLE:
                 row = _Row(title, source, account, source.file_ids(account.name))
-                for key in (account.id, account.name, *paths):
+                for key in [account.id, account.name, *paths]:
                     rows[key].append(row)
     return rows
 
