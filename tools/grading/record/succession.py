@@ -49,7 +49,7 @@ class Succession:
         others = [self._noting_withdrawal(old) for old in record.works if old.id not in claimed]
         self._divided = {*self._find_divided(others, found)}
         lineages += by_place([old for old in others if old.id not in self._divided], found, self._names)
-        for lineage in sorted(lineages, key=lambda lineage: lineage.given[-1].position):
+        for lineage in sorted(lineages, key=lambda lineage: lineage.given[0].position):
             self._choose(lineage)
 
     def _find_divided(
