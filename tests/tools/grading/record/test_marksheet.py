@@ -11,7 +11,7 @@ import pytest
 from support.cases import case
 from support.record_runs import by_title
 
-from tools.grading.intake.downloads import find_sources
+from tools.grading.intake.accounts import find_sources
 from tools.grading.intake.roster import read_roster
 from tools.grading.judging.marking import Mark
 from tools.grading.record.attention import AttentionList
@@ -97,7 +97,7 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
         csv.writer(file).writerows(rows)
     roster = read_roster(folder / "class.csv")
     works = []
-    for source, submission in find_sources([folder / "download"], folder):
+    for source, submission in find_sources([folder / "download"], folder, roster=roster).found:
         correct_lines = int((submission.origin / "master.py").read_text())
         runs = RecordedRuns((Mark(False, correct_lines, LINES),), 0, ())
         works.append(RecordedSubmission(source, id=str(correct_lines), result=RecordedResult((runs,))))
@@ -133,8 +133,8 @@ def test_with_due_dates_only_overdue_work_gets_zero(tmp_path: Path, column: str,
 @pytest.mark.long
 @pytest.mark.parametrize("platform", ["Canvas", "Moodle", "Moodle teams"])
 @pytest.mark.parametrize("is_certain", [True, False], ids=["certain", "doubtful"])
-def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool) -> None:
-    for seed in range(40):
+def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool, request) -> None:
+    for seed in range(40 if request.config.getoption("search") else 15):
         rng = Random(seed)
         teams = rng.sample(TEAMS, 5) + ([] if is_certain else rng.sample(LOOKALIKE_TEAMS, 3))
         people, files = hand_in_class(rng, platform, teams, lose=not is_certain)

@@ -76,7 +76,7 @@ class TypedScore:
 
 def run(*arguments: Any, **options: Any) -> tuple[list[str], set[str]]:
     """Grade without errors. Return the teacher's list and who was graded."""
-    outcome = record_runs.run(*arguments, **options)
+    outcome = record_runs.run(*arguments, **options, platform="canvas")  # A download may have only one student.
     assert outcome.errors == []
     return outcome.attention, outcome.graded
 
@@ -581,5 +581,6 @@ class Semester(RuleBasedStateMachine):
 
 
 @pytest.mark.long
-def test_outputs_are_those_of_a_first_run() -> None:
-    run_state_machine_as_test(Semester, settings=settings(max_examples=20, stateful_step_count=25))
+@pytest.mark.parametrize("examples", [6, pytest.param(60, marks=pytest.mark.search)])
+def test_outputs_are_those_of_a_first_run(examples: int) -> None:
+    run_state_machine_as_test(Semester, settings=settings(max_examples=examples, stateful_step_count=25))
