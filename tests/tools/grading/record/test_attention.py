@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from support.cases import case
 from support.course import (
     MOODLE,
     class_list,
@@ -19,7 +20,11 @@ from support.course import (
     submit,
 )
 from support.grades import hand_in
-from support.record_runs import by_title
+from support.record_runs import SCRIPT, by_title
+
+from tools.grading.intake.submissions import Submission
+from tools.grading.record.marksheet import errors_of
+from tools.grading.running.grader_failures import BugError
 
 
 def test_students_without_a_mark_come_first_and_many_share_an_entry() -> None:
@@ -84,6 +89,81 @@ def test_change_to_work_that_does_not_count_is_reported() -> None:
     assert "other work counted then" in grade("", forget=next(forgettable(entry))).attention[0]
     assert (grade("in/bob").attention, marks()["Bob"]) == ([], 1)
 
+
+def test_change_to_work_that_was_not_given_is_reported() -> None:
+    class_list("ann,Ann")
+    submit("late/ann fair")
+    grade("in/ann")
+    assert "has changed" not in grade("late/ann").attention[0]
+    submit("in/ann poor")
+    assert "has changed" in grade("late/ann").attention[0]
+
+
+def test_new_work_at_an_old_path_does_not_overtake_later_work() -> None:
+    class_list("ann,Ann")
+    submit("late/ann fair")
+    for given in ("in/ann", "late/ann"):
+        grade(given)
+    submit("in/ann empty")
+    grade("in/ann")
+    assert marks() == {"Ann": 0.75}
+
+
+def test_rows_are_printed_in_order_and_only_those_of_this_run() -> None:
+    class_list("ann,Ann;,Di;bob,Bob;cy,Cy")
+    grade()
+    submit("in/ann fair")
+    outcome = grade("in/ann in/cy")
+    assert [(one.title, one.score) for one in outcome.printed] == [("Ann", 0.75), ("Di", 0), ("Cy", 0.25)]
+    assert outcome.printed == outcome.sheet.results(only_due=True)
+    assert grade("in/ann in/cy", finished=0).printed == []
+
+
+def test_reported_errors_are_not_listed_again() -> None:
+    class_list("ann,Ann;bob,Bob;cy,Cy;di,Di;,Ed")
+    submit("in/bob broken", "in/cy unclear", "in/di broken", "in/stray right")
+    grade("in/ann in/di")
+    submit("in/ann broken")
+    outcome = grade("in/ann in/bob in/cy in/stray", without_errors=True)
+    entries = by_title(outcome.attention)
+    assert {title: entry.partition(";")[0] for title, entry in entries.items() if title != "Ed"} == {
+        "Cy": "unclear",
+        "Di": "broken",
+        "Ann": "broken",
+    }
+    assert outcome.sheet.problems() == ["ann: broken", "bob: broken", "di: broken"]
+
+
+def test_reported_error_that_leaves_a_cell_empty_has_a_remedy() -> None:
+    export(ann="")
+    submit("in/ann broken")
+    (entry,) = grade("in/ann", "csv gradebook", without_errors=True).attention
+    assert "to change its mark, grade it again" in entry
+    assert grade("in/ann", without_errors=True).attention == []
+
+
+def test_failure_of_the_machine_is_reported_once() -> None:
+    bug = BugError()
+    findings = [(name, Submission(name).ungraded(problem)) for problem in ("no space", bug, "") for name in "ab"]
+    assert errors_of(findings) == ["no space", f"a: {bug}", f"b: {bug}"]
+
+
+def test_missing_answer_is_explained_once() -> None:
+    export(ann="")
+    submit("in/ann silent")
+    (entry,) = grade("in/ann", "csv gradebook", case(SCRIPT, visibility="hidden")).attention
+    assert entry.count("it answered no get") == 1
+
+
+def test_missing_package_is_one_entry() -> None:
+    submit("in/ann silent", "in/bob silent")
+    assert "ann.py" in grade().attention[0]
+    submit("in/di silent")
+    (entry,) = grade().attention
+    assert entry.startswith("3 students: it answered no get") and "ImportError: grpc" in entry
+
+
+def test_team_with_two_spellings() -> None:
     class_list("ann,Ann;ANN,Jo;x,Max;y,Sam")
     entries = by_title(grade("in/ann").attention)
     assert [title for title, entry in entries.items() if "spell them alike" in entry] == ["Ann", "Jo"]
