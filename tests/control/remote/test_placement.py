@@ -2,16 +2,20 @@
 
 import fcntl
 import shutil
+import signal
+import sys
 from contextlib import suppress
 from itertools import product
 from pathlib import Path
 
 import pytest
 from support.errors import directory_in_use, store_in_use, store_unreachable
+from support.local_ssh import path_with_local_ssh
 
 from base.formats.wal import StorageError
+from base.system.process_table import descendants
 from control.data_directory import DataDirectory
-from scripts.dev.driver import MasterProcess, Result, run
+from scripts.dev.driver import MasterProcess, Result, run, send_signal, state, titles, wait_until
 from scripts.dev.lab_ssh import SshCluster
 
 
@@ -47,6 +51,24 @@ SUCCESS = (b"k:v\n", "", 0)
 
 def run_job(cluster: SshCluster, hosts: str, directory: str, script: str, *options: str) -> Result:
     return run(script, "--hosts", hosts, "--data-dir", directory, *options, prefix=cluster.prefix)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable: agents need Linux")
+def test_server_that_has_started_never_moves(tmp_path: Path) -> None:
+    """Its old process might still be writing. Both hosts are this machine, so the next run may move it."""
+    first, second, data = "127.0.0.1", "127.0.0.2", f"--data-dir={tmp_path / 'data'}"
+    environment = {"PATH": path_with_local_ssh(tmp_path)}
+    with MasterProcess(f"--hosts={first},{second}", data, environment=environment) as master:
+        assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v").errors == []
+        found = titles(*descendants(master.process.pid))
+        (server,) = [pid for pid, title in found.items() if title.startswith("daadkvs server")]
+        agents = [pid for pid, title in found.items() if title.startswith("daadkvs agent")]
+        (agent,) = [pid for pid in agents if server in descendants(pid)]
+        (tmp_path / "ssh").write_text("#!/bin/sh\nexit 255\n")
+        send_signal(agent, signal.SIGKILL, "the agent")
+        wait_until(lambda: state(server) in "ZXx", "the end of the server")
+        assert store_unreachable("server 0", first) in master.do("joinServer 0").errors[-1]
+    assert run(READ, f"--hosts={second}", data, environment={"PATH": path_with_local_ssh(tmp_path)}) == SUCCESS
 
 
 @pytest.mark.long
