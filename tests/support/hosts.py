@@ -6,7 +6,7 @@ A test selects "ssh" or "dask" by parametrizing `cluster` or `fresh_cluster` wit
 import json
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from functools import cache
 from importlib.util import find_spec
@@ -19,7 +19,7 @@ from scripts.dev.lab import LabHost, why_no_lab
 from scripts.dev.lab_cluster import LabCluster
 from scripts.dev.lab_dask import dask_lab
 from scripts.dev.lab_ssh import ssh_lab, why_no_ssh
-from support import unauthenticated
+from support import tiers, unauthenticated
 from support.unauthenticated import Attempt
 
 BACKENDS = ("ssh", "dask")
@@ -44,10 +44,9 @@ DASK_MODULES = (
 )
 
 
-def parametrize_backends(metafunc: pytest.Metafunc) -> None:
-    """Run a test on the shared ssh cluster, and with --hosts on the Dask cluster too."""
-    backends = BACKENDS if metafunc.config.getoption("--hosts") else BACKENDS[:1]
-    metafunc.parametrize("cluster", backends, indirect=True)
+def both_backends(fixture: str, *, ci: Sequence[str]) -> pytest.MarkDecorator:
+    """Parametrize `cluster` or `fresh_cluster` with ssh and Dask. A backend that isn't in *ci* needs --search."""
+    return tiers.parametrize(fixture, ci=ci, search=BACKENDS, indirect=True)
 
 
 @pytest.fixture(scope="session")

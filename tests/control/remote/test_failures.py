@@ -1,7 +1,8 @@
 """Tests of the failures in docs/cluster.md, and of rarer ones: what the user sees, and that nothing is left behind.
 
 Servers 0, 1 and 2 and clients 10, 11 and 12 run on alpha, beta and gamma. Faults hit beta or a shared component.
-`--hosts N` runs every test N times on new hosts, with ssh and with Dask. By default, a selection runs once.
+CI runs a selection. `--search` runs every case, with ssh and with Dask, and `--hosts N` repeats each N times on new
+hosts.
 """
 
 import os
@@ -14,9 +15,10 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.batches import PADDING
 from support.errors import not_running, store_unreachable
-from support.hosts import BACKENDS
+from support.hosts import BACKENDS, both_backends
 from support.terminal import Terminal
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
@@ -25,7 +27,7 @@ from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
 from scripts.dev.lab_dask import LabDaskCluster
 from scripts.dev.lab_ssh import SshCluster
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("repetition")]
 
 
 PLACES = "0: alpha\n1: beta\n2: gamma\n10: alpha\n11: beta\n12: gamma\n"
@@ -41,40 +43,10 @@ put 11 a 1
 stabilize
 """
 
-DEFAULT_TESTS = {
-    "ssh": (
-        "master_killed",
-        "master_killed_during_start",
-        "master_killed_with_host_disconnected",
-        "ssh_session_killed",
-        "agent_killed",
-        "job_ends",
-        "agent_frozen",
-        "crash_on_stalled_host",
-        "agent_reaps_orphans",
-        "host_disconnected",
-        "lost_probe_is_repeated",
-        "host_lost_during_batch",
-        "large_request_after_loss",
-        "large_answer_after_loss",
-        "store_on_missing_host",
-        "no_route_for_put",
-        "no_route_for_batch",
-        "no_route_for_stabilize",
-        "whole_run_paused",
-    ),
-    "dask": (
-        "master_killed_during_start",
-        "worker_killed",
-        "agent_frozen",
-        "large_request_after_loss",
-        "large_answer_after_loss",
-    ),
-}
-"""The tests that run without --hosts, by backend. Each runs with its first parameters only."""
-
 by_ssh = pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
 with_dask = pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)
+ssh_in_ci = both_backends("fresh_cluster", ci=["ssh"])
+"""With --search, the test runs with Dask too."""
 
 UNREPLICATED_PUT = "breakConnection 0 1\nbreakConnection 1 2\nput 11 b only-there"
 """A put that only server 1 has."""
@@ -84,23 +56,12 @@ LARGE = "x" * (16 << 20)
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run a test that names no backend with both, but only with --search."""
     marks = metafunc.definition.iter_markers("parametrize")
     if all("fresh_cluster" not in mark.args[0] for mark in marks):
-        metafunc.parametrize("fresh_cluster", BACKENDS, indirect=True)
+        backends = [pytest.param(backend, marks=pytest.mark.search) for backend in BACKENDS]
+        metafunc.parametrize("fresh_cluster", backends, indirect=True)
     metafunc.parametrize("repetition", range(max(1, metafunc.config.getoption("--hosts"))))
-
-
-@pytest.fixture(autouse=True)
-def _select(repetition: int, request: pytest.FixtureRequest) -> None:
-    """Skip the tests outside the default selection, unless --hosts is given."""
-    if not request.config.getoption("--hosts") and not runs_by_default(request.node):
-        pytest.skip("not applicable without --hosts")
-
-
-def runs_by_default(test: pytest.Function) -> bool:
-    others = [value for name, value in test.callspec.params.items() if name not in ("fresh_cluster", "repetition")]
-    name = test.originalname.removeprefix("test_")
-    return name in DEFAULT_TESTS[test.callspec.params["fresh_cluster"]] and others in ([], ["worker"], [1])
 
 
 def start_master(cluster: LabCluster, *options: str) -> LabMasterProcess:
@@ -164,12 +125,14 @@ def check_beta_comes_back(master: LabMasterProcess) -> None:
 # -- the master ------------------------------------------------------------------------------------------
 
 
+@ssh_in_ci
 def test_master_killed(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster) as master:
         kill(master)
 
 
-@pytest.mark.parametrize("hosts", [1, 2, 3])
+@ssh_in_ci
+@tiers.parametrize("hosts", ci=[1], search=[2, 3])
 def test_master_killed_during_start(fresh_cluster: LabCluster, hosts: int) -> None:
     """The master is killed as soon as the run has a process on that many hosts."""
 
@@ -200,6 +163,7 @@ def test_master_killed_while_disconnected(fresh_cluster: LabCluster) -> None:
         master.await_cleanup()
 
 
+@ssh_in_ci
 def test_master_killed_with_host_disconnected(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster) as master:
         beta(fresh_cluster).cut()
@@ -211,7 +175,7 @@ def test_master_killed_with_host_disconnected(fresh_cluster: LabCluster) -> None
 
 
 @with_dask
-@pytest.mark.parametrize("victim", ["worker", "nanny", "both"])
+@tiers.parametrize("victim", ci=["worker"], search=["nanny", "both"])
 def test_worker_killed(fresh_cluster: LabDaskCluster, victim: str) -> None:
     host = beta(fresh_cluster)
     with start_master(fresh_cluster) as master:
@@ -227,6 +191,7 @@ def test_worker_killed(fresh_cluster: LabDaskCluster, victim: str) -> None:
         check_beta_comes_back(master)
 
 
+@pytest.mark.search
 @with_dask
 def test_worker_and_master_killed(fresh_cluster: LabDaskCluster) -> None:
     host = beta(fresh_cluster)
@@ -235,6 +200,7 @@ def test_worker_and_master_killed(fresh_cluster: LabDaskCluster) -> None:
         kill(master)
 
 
+@pytest.mark.search
 @with_dask
 @pytest.mark.parametrize("victim", ["worker", "nanny"])
 def test_worker_frozen(fresh_cluster: LabDaskCluster, victim: str) -> None:
@@ -246,6 +212,7 @@ def test_worker_frozen(fresh_cluster: LabDaskCluster, victim: str) -> None:
         assert master.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
+@pytest.mark.search
 @with_dask
 def test_scheduler_killed(fresh_cluster: LabDaskCluster) -> None:
     """Dask then stops its workers, so all hosts are lost."""
@@ -260,6 +227,7 @@ def test_scheduler_killed(fresh_cluster: LabDaskCluster) -> None:
         assert "beta" in output.errors[-1]
 
 
+@pytest.mark.search
 @with_dask
 @pytest.mark.parametrize("how", ["frozen", "cut off"])
 def test_scheduler_unresponsive(fresh_cluster: LabDaskCluster, how: str) -> None:
@@ -274,6 +242,7 @@ def test_scheduler_unresponsive(fresh_cluster: LabDaskCluster, how: str) -> None
         assert master.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
+@pytest.mark.search
 @with_dask
 def test_scheduler_returns(fresh_cluster: LabDaskCluster) -> None:
     """The failed connection to it isn't reused."""
@@ -292,6 +261,7 @@ def test_scheduler_returns(fresh_cluster: LabDaskCluster) -> None:
 # -- ssh -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.search
 @by_ssh
 def test_ssh_session_killed(fresh_cluster: SshCluster) -> None:
     host = beta(fresh_cluster)
@@ -303,6 +273,7 @@ def test_ssh_session_killed(fresh_cluster: SshCluster) -> None:
         check_beta_comes_back(master)
 
 
+@pytest.mark.search
 @by_ssh
 def test_sshd_killed(fresh_cluster: SshCluster) -> None:
     """Existing sessions survive. A lost host can be used again once sshd is back."""
@@ -345,6 +316,7 @@ def test_job_ends(fresh_cluster: LabCluster) -> None:
         check_others_survive(master)
 
 
+@ssh_in_ci
 def test_agent_killed(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with start_master(fresh_cluster) as master:
@@ -363,6 +335,7 @@ def lose_beta(master: LabMasterProcess) -> None:
     assert deaths(master.do("get 11 a\nprintStore 1").errors) == ["client 11", "server 1"]
 
 
+@ssh_in_ci
 def test_large_request_after_loss(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster, "--timeout", "60") as master:
         lose_beta(master)
@@ -426,6 +399,7 @@ def test_frozen_agent_blocks_no_other_host(fresh_cluster: LabCluster) -> None:
         assert output == (b"b:2\n", ["joinClient: " + not_running("server 99")])
 
 
+@ssh_in_ci
 def test_agent_frozen(fresh_cluster: LabCluster) -> None:
     """The host's other processes keep working, and the agent is killed at the end."""
     host = beta(fresh_cluster)
@@ -504,6 +478,7 @@ def test_process_killed_or_frozen(fresh_cluster: LabCluster, victim: str, signum
 # -- the network -----------------------------------------------------------------------------------------
 
 
+@ssh_in_ci
 def test_host_disconnected(fresh_cluster: LabCluster) -> None:
     """The master considers the host's processes dead, and they exit by themselves."""
     host = beta(fresh_cluster)
@@ -554,7 +529,7 @@ def keepalive_probes(host: LabHost) -> int:
 
 
 @by_ssh
-@pytest.mark.parametrize("seconds", [1, 2])
+@tiers.parametrize("seconds", ci=[1], search=[2])
 def test_lost_probe_is_repeated(fresh_cluster: LabCluster, seconds: int) -> None:
     """Even a healthy network drops a packet now and then, so one unanswered probe must not cost a host."""
     host = beta(fresh_cluster)
@@ -596,6 +571,7 @@ def check_network_fault_is_named(cluster: LabCluster, script: str) -> None:
         assert deaths(errors) == []
 
 
+@ssh_in_ci
 def test_no_route_for_put(fresh_cluster: LabCluster) -> None:
     check_network_fault_is_named(fresh_cluster, "put 10 k v")
 
@@ -662,6 +638,7 @@ def test_cleanup_with_lost_host(fresh_cluster: LabCluster) -> None:
         master.await_cleanup()
 
 
+@ssh_in_ci
 def test_host_lost_during_batch(fresh_cluster: LabCluster) -> None:
     """The logged part of the batch was never acknowledged, so the revived server doesn't have it."""
     host = beta(fresh_cluster)
@@ -694,6 +671,7 @@ def await_logged(cluster: LabCluster, server: int, value: bytes) -> None:
 # -- persisted stores ------------------------------------------------------------------------------------
 
 
+@ssh_in_ci
 def test_store_on_missing_host(fresh_cluster: LabCluster) -> None:
     """The join fails instead of starting the server empty on another host."""
 
@@ -710,9 +688,10 @@ def test_store_on_missing_host(fresh_cluster: LabCluster) -> None:
     assert "line 1: joinServer: " + store_unreachable("server 1", "beta") in error
 
 
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("fresh_cluster", "how"),
-    [("ssh", "the folder is gone"), ("dask", "the folder is gone"), ("ssh", "another machine has the name")],
+    ci=[("ssh", "the folder is gone")],
+    search=[("dask", "the folder is gone"), ("ssh", "another machine has the name")],
     indirect=["fresh_cluster"],
 )
 def test_missing_store_is_not_recreated(fresh_cluster: LabCluster, how: str) -> None:

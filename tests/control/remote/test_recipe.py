@@ -179,10 +179,9 @@ def test_slurm_recipe(lab: Lab) -> None:
     assert_ignores_unexpected_eof(head, "all", re.search(r"Registered to: +tls://(\S+)", log)[1])
 
 
-def test_worker_restarts_after_outage(lab: Lab, request: pytest.FixtureRequest) -> None:
+@pytest.mark.search
+def test_worker_restarts_after_outage(lab: Lab) -> None:
     """Dask drops the worker after 30 s. The recipe's loop replaces it, and the next run uses the host."""
-    if not request.config.getoption("--hosts"):
-        pytest.skip("not applicable without --hosts")
     *shell, tour = follow_the_recipe(lab)
     log, scheduler = lab["beta"].path("/tmp/log"), lab["head"].path("/tmp/log")
     lab["beta"].cut()

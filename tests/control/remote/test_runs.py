@@ -5,17 +5,13 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.hosts import parametrize_backends
+from support.hosts import both_backends
 
 from base.diagnostics import tracing
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
 from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
 
-pytestmark = pytest.mark.long
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    parametrize_backends(metafunc)
+pytestmark = [pytest.mark.long, both_backends("cluster", ci=["ssh"])]
 
 
 def hosts_of(master: LabMasterProcess) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """Runs tests/transcripts/ and tests/commands/ on several hosts, where they must print the same bytes.
 
-By default a sample runs over ssh. With --hosts, all of them run with both ssh and Dask.
+CI runs a sample over ssh. With --search, all of them run with both ssh and Dask.
 """
 
 import shutil
@@ -9,8 +9,9 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.command_pairs import COMMAND_FILES
-from support.hosts import parametrize_backends
+from support.hosts import both_backends
 from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, first_of_each_family
 
 from scripts.dev.driver import MasterProcess
@@ -59,11 +60,7 @@ def backend(cluster: LabCluster) -> Iterator[ClusterBackend]:
     backend.clear()
 
 
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    paths = SCRIPTS if metafunc.config.getoption("--hosts") else [FEW[family] for family in FAMILIES]
-    metafunc.parametrize("path", paths, ids=[path.stem for path in paths])
-    parametrize_backends(metafunc)
-
-
+@both_backends("cluster", ci=["ssh"])
+@tiers.parametrize("path", ci=[FEW[family] for family in FAMILIES], search=SCRIPTS, ids=lambda path: path.stem)
 def test_transcript_on_several_hosts(path: Path, backend: ClusterBackend) -> None:
     assert_expected_output(path, backend)

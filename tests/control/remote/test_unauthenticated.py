@@ -1,22 +1,18 @@
 """Tests that unauthenticated clients get no data from a run's ports and can't block it."""
 
 import pytest
-from support.hosts import UnauthenticatedClient, parametrize_backends
+from support.hosts import UnauthenticatedClient, both_backends
 
 from scripts.dev.driver import MasterProcess
 from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, ports
 from scripts.dev.lab_dask import write_credentials
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, both_backends("cluster", ci=["ssh"])]
 
 
 SETUP = "".join(f"joinServer {server_id}\n" for server_id in range(3)) + "".join(
     f"joinClient 1{i} {i}\n" for i in range(3)
 )
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    parametrize_backends(metafunc)
 
 
 @pytest.fixture
