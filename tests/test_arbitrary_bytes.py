@@ -69,6 +69,7 @@ def test_edge_cases(tmp_path: Path) -> None:
     assert_round_trip(as_keys + as_values, tmp_path)
 
 
+@pytest.mark.search
 @settings(max_examples=3)
 @given(st.lists(st.tuples(BYTES, BYTES), min_size=8, max_size=16))
 def test_random_bytes(pairs: list[tuple[bytes, bytes]]) -> None:

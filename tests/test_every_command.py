@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from support import forking
+from support import forking, tiers
 
 from base.diagnostics.tracing import read_run
 from base.formats.commands import COMMAND_NAMES, STANDARD_NAMES
@@ -118,6 +118,7 @@ def test_report(recorded: RecordedRun) -> None:
 
 @pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
+@tiers.parametrize("recorded", ci=["killServer", *EXTENSIONS], search=COMMAND_NAMES, indirect=True)
 def test_grade(recorded: RecordedRun) -> None:
     master = shlex.join([sys.executable, str(ROOT / "master.py")])
     if any(line.startswith(EXTENSIONS) for line in recorded.lines):

@@ -8,7 +8,7 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
-from support import forking
+from support import forking, tiers
 from support.pages import data_of
 from support.playing import played
 
@@ -199,7 +199,7 @@ def result_of(tmp_path_factory):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("saved", SAVED)
+@tiers.parametrize("saved", ci=["UTF-16 with CR alone and Ctrl-Z"], search=SAVED)
 @pytest.mark.parametrize("reader", [reader for readers in READERS.values() for reader in readers])
 def test_result_is_that_of_the_clean_script(reader, saved, result_of):
     assert result_of(reader, SAVED[saved]) == result_of(reader, CLEAN.encode())

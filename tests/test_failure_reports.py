@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.nested_pytest import run_pytest
 from support.sources import copy_sources, copy_test_support, edit
 
@@ -52,8 +53,9 @@ CRASHES = {
 }
 
 
-@pytest.mark.parametrize(("file", "line", "statement", "error"), CRASHES.values(), ids=CRASHES)
-def test_crash_stops_the_suite(project: Path, file: str, line: str, statement: str, error: str) -> None:
+@tiers.parametrize("crash", ci=["put", "shutdown", "client's syntax"], search=CRASHES)
+def test_crash_stops_the_suite(project: Path, crash: str) -> None:
+    file, line, statement, error = CRASHES[crash]
     insert(project / file, line, statement)
     status, printed = run_pytest(project, FORCE_COLOR="1")
     assert status == 1 and "passed" not in printed, printed
@@ -98,7 +100,7 @@ def test_long(): time.sleep(1.5)
 """
 
 
-@pytest.mark.parametrize("option", ["-n2", "-pno:faulthandler", "-ofaulthandler_timeout=0"])
+@tiers.parametrize("option", ci=["-pno:faulthandler"], search=["-n2", "-ofaulthandler_timeout=0"])
 def test_patience_bounds_every_quick_test(project: Path, option: str) -> None:
     (project / "tests/test_mine.py").write_text(HANGING_TESTS)
     _, printed = run_pytest(project, "tests/test_mine.py", option, DAADKVS_PATIENCE="0.4")
@@ -231,8 +233,9 @@ BROKEN_RULES = {
 }
 
 
-@pytest.mark.parametrize(("script", "output", "tests", "rule"), BROKEN_RULES.values(), ids=BROKEN_RULES)
-def test_right_pair_is_told_the_rule(project: Path, script: str, output: str, tests: str, rule: str) -> None:
+@tiers.parametrize("broken", ci=["own command", "ambiguous"], search=BROKEN_RULES)
+def test_right_pair_is_told_the_rule(project: Path, broken: str) -> None:
+    script, output, tests, rule = BROKEN_RULES[broken]
     insert(project / "control/language/grammar.py", '    "killServer": Syntax(1, ("id",)),\n', '"mine": Syntax(0, ()),')
     insert(project / "master.py", '    "killServer": kill_server,\n', '"mine": lambda cluster: None,')
     commands = project / "tests/commands"

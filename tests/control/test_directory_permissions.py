@@ -4,9 +4,11 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 
 import pytest
+from support import tiers
 
 from base.processes.run_directory import open_private
 from scripts.dev.driver import ROOT, MasterProcess, Result, run, run_directory
@@ -135,8 +137,12 @@ def data(tmp_path: Path) -> Path:
 
 @pytest.mark.long
 @needs_other_user
-@pytest.mark.parametrize("name", ["lock", "clock"])
-@pytest.mark.parametrize("text", ["", "12\n", "precious\n"], ids=repr)
+@tiers.parametrize(
+    ("name", "text"),
+    ci=[("lock", "precious\n"), ("clock", "12\n")],
+    search=product(["lock", "clock"], ["", "12\n", "precious\n"]),
+    ids=repr,
+)
 def test_foreign_link_in_data_directory(data: Path, name: str, text: str) -> None:
     target = data.with_name("target")
     target.write_text(text)

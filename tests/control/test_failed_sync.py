@@ -96,7 +96,7 @@ def test_crash(master: MasterProcess, folder: Path) -> None:
     ("signum", "report"),
     [
         pytest.param(signal.SIGKILL, died("server 0"), id="crash"),
-        pytest.param(signal.SIGSTOP, timed_out("server 0", 2), id="timeout", marks=pytest.mark.long),
+        pytest.param(signal.SIGSTOP, timed_out("server 0", 2), id="timeout", marks=pytest.mark.search),
     ],
 )
 def test_stabilize_does_not_wait(master: MasterProcess, folder: Path, signum: int, report: str) -> None:

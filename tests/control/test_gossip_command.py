@@ -5,6 +5,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.errors import died
 from support.terminal import CTRL_C, Terminal, start_cluster
 
@@ -20,8 +21,8 @@ SETUP = "joinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\nput 5 k v\n"
     ("options", "first"),
     [
         ((), ""),
-        (("--gossip-interval=0",), ""),
-        (("--gossip-interval=3600",), ""),
+        pytest.param(("--gossip-interval=0",), "", marks=pytest.mark.search),
+        pytest.param(("--gossip-interval=3600",), "", marks=pytest.mark.search),
         (("--gossip-interval=0.01", "--json"), "pauseGossip\n"),
     ],
     ids=["held", "off", "running", "paused"],
@@ -51,7 +52,7 @@ def test_moves_several_chunks_over_a_lossy_link() -> None:
     assert (result.stdout.count(b"\n"), result.errors) == (9, [])
 
 
-@pytest.mark.parametrize("server", [0, 1])
+@tiers.parametrize("server", ci=[0], search=[1])
 def test_death_during_the_exchange(server: int, tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval=0", f"--trace={tmp_path}") as master:
         master.do(f"{SETUP}shapeConnection 0 1 60s")

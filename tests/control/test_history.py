@@ -11,11 +11,11 @@ from random import Random
 from typing import Any
 
 import pytest
+from support import tiers
 from support.batches import PADDING, batching_master, run_batched
 from support.errors import died, not_running
 
 from checking.history.verdict import check
-from daadkvs import Run
 from scripts.dev.driver import MasterProcess, command, run, wait_until
 from scripts.dev.random_scripts import random_script
 
@@ -128,24 +128,7 @@ def test_binary_keys_and_values(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_arbitrary_bytes_round_trip(tmp_path: Path) -> None:
-    rng = Random(0)
-    samples = [b"", b"\n", b"\r\n", b" a ", b"\0", b"ERR_KEY", *(rng.randbytes(rng.randrange(80)) for _ in range(40))]
-    store = dict(zip(samples, rng.sample(samples, len(samples)), strict=True)) | {b"": b""}
-    path = tmp_path / "history"
-    with Run(f"--history={path}") as cluster:
-        cluster.script(PAIR)
-        for key, value in store.items():
-            cluster.put(5, key, value)
-            cluster.get(5, key)
-        cluster.script("stabilize\nprintStore 1\n")
-    recorded = [tuple(text.encode("utf-8", "surrogateescape") for text in pair) for pair in read(path)[-1]["value"]]
-    assert recorded == sorted(store.items())
-    assert check(path).verdict == "valid"
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(2))
+@tiers.parametrize("seed", ci=[0], search=[1])
 def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
     script = PADDING.encode() + b"".join(random_script(Random(seed), 250))
     plain = run_batched(script, "--gossip-interval", "0")

@@ -12,6 +12,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.sources import copy_sources, edit
 from support.terminal import Terminal
 
@@ -117,21 +118,24 @@ def _parse_ids(part: str) -> set[str]:
 
 
 CASES = [
-    ("spawner", "joinClient 7 0", NOT_STARTED.format("client 7")),
     ("spawner", "joinServer 3", NOT_STARTED.format("server 3")),
-    ("watchdog 2", "joinServer 2", NOT_STARTED.format("server 2")),
     ("watchdog 1", "killServer 1", DONE),
     ("server 0", "killServer 1", DONE),
     ("server 0", "breakConnection 0 1", MAY_BE),
+    ("server 1", "createConnection 1 0", MAY_BE),
+    ("client 5", "breakConnection 5 0", MAY_BE),
+]
+
+FURTHER_CASES = [
+    ("spawner", "joinClient 7 0", NOT_STARTED.format("client 7")),
+    ("watchdog 2", "joinServer 2", NOT_STARTED.format("server 2")),
     ("server 1", "breakConnection 0 1", MAY_BE),
     ("server 0", "createConnection 0 1", MAY_BE),
-    ("server 1", "createConnection 1 0", MAY_BE),
     ("server 0", "printStore 0", GAVE_UP),
     ("server 0", "put 5 k w", MAY_BE),
     ("server 0", "get 5 k", GAVE_UP),
     ("client 5", "joinClient 5 1", MAY_BE),
     ("client 5", "createConnection 5 1", MAY_BE),
-    ("client 5", "breakConnection 5 0", MAY_BE),
     ("client 5", "put 5 k w", MAY_BE),
     ("client 5", "get 5 k", GAVE_UP),
     ("server 0", "stabilize", MAY_BE),
@@ -139,7 +143,9 @@ CASES = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("stopped", "line", "reported"), CASES, ids=lambda value: value.replace(" ", "-"))
+@tiers.parametrize(
+    ("stopped", "line", "reported"), ci=CASES, search=FURTHER_CASES, ids=lambda value: value.replace(" ", "-")
+)
 def test_interrupted_command_is_atomic(tmp_path: Path, stopped: str, line: str, reported: str) -> None:
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:
         run = PromptCluster(terminal)
@@ -163,14 +169,10 @@ def test_interrupted_command_is_atomic(tmp_path: Path, stopped: str, line: str, 
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("stopped", "line"),
-    [
-        ("spawner", "joinClient 7 0"),
-        ("spawner", "joinServer 3"),
-        ("watchdog 2", "joinServer 2"),
-        ("server 0", "breakConnection 0 1"),
-    ],
+    ci=[("spawner", "joinServer 3")],
+    search=[("spawner", "joinClient 7 0"), ("watchdog 2", "joinServer 2"), ("server 0", "breakConnection 0 1")],
 )
 def test_exit_after_interrupted_command(tmp_path: Path, stopped: str, line: str) -> None:
     """`Terminal` checks that nothing is left, although the process is still stopped."""

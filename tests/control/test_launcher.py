@@ -70,7 +70,7 @@ def test_failed_early_start_is_repeated_alone(tmp_path: Path, options: tuple[str
         assert ("server 0" in master.pids()) == (not options)
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_thousands_of_failed_joins() -> None:
     """The fork server still works afterwards."""
     failing = "".join(f"joinClient {node_id} 7\nget 5 colour\n" for node_id in range(100, 2100))

@@ -48,7 +48,12 @@ def stabilize_during_pause(master: MasterProcess, name: str, seconds: float) -> 
     [
         (["server 2"], ["server 3", "client 10"], [died("server 3"), died("client 10"), timed_out("server 2", 2)]),
         (["watchdog 2"], ["server 2", "server 3"], ["server 2 died", died("server 3")]),
-        (["server 2"], ["watchdog 3"], ["server 3 died with its watchdog (SIGKILL)", timed_out("server 2", 2)]),
+        pytest.param(
+            ["server 2"],
+            ["watchdog 3"],
+            ["server 3 died with its watchdog (SIGKILL)", timed_out("server 2", 2)],
+            marks=pytest.mark.search,
+        ),
     ],
     ids=["frozen neighbour", "frozen watchdog", "killed watchdog"],
 )

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.batches import PADDING, run_batched
 from support.errors import store_in_use
 from support.small_cluster import CLUSTER, cluster
@@ -133,7 +134,7 @@ def test_timestamps_never_go_backwards(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("content", [None, "", "soon\n", "\x00\x00\x00", f"{1 << 62}\n"])
+@tiers.parametrize("content", ci=[None, "soon\n"], search=["", "\x00\x00\x00", f"{1 << 62}\n"])
 def test_lost_clock_is_rebuilt(content: str | None, tmp_path: Path) -> None:
     """The server with the larger timestamp joins only after the put, which must still win."""
     options = ("--data-dir", str(tmp_path))

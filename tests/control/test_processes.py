@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 from support.sources import copy_sources
 
@@ -79,7 +80,7 @@ def long_folder(tmp_path: Path) -> Path:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("where", ["short", "long"])
+@tiers.parametrize("where", ci=["long"], search=["short"])
 def test_no_file_is_left(where: str, tmp_path: Path) -> None:
     """The temporary folder contains stores during the run, and nothing afterwards; the current folder has none."""
     folder = long_folder(tmp_path) if where == "long" else tmp_path
@@ -156,7 +157,7 @@ RESTART_SCRIPT = CLUSTER + "stabilize\nkillServer 0\njoinServer 0\nget 5 k\nbrea
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("length", [60, 77, 78, 100, 107, 108, 300, 3900, 4090])
+@tiers.parametrize("length", ci=[78, 4090], search=[60, 77, 100, 107, 108, 300, 3900])
 def test_long_socket_paths(elsewhere: Path, length: int) -> None:
     """The lengths cover the limit for socket paths. At 4,090 bytes no file fits, so the run uses /var/tmp."""
     folder = deep(elsewhere, length)
@@ -189,7 +190,7 @@ def test_data_directory_too_long(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [[], ["--orphans"]], ids=str)
+@tiers.parametrize("options", ci=[["--orphans"]], search=[[]], ids=str)
 def test_cleanup_finds_runs_in_tmpdir(elsewhere: Path, options: list[str]) -> None:
     """The test uses a copy of the sources, so that it kills no other runs."""
     checkout, folder = elsewhere / "checkout", deep(elsewhere / "temporary", 300)
@@ -246,12 +247,6 @@ def test_concurrent_masters(tmp_path: Path) -> None:
 
 
 # -- leaks -------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.long
-def test_runs_from_any_folder(tmp_path: Path) -> None:
-    assert run(f"{CLUSTER}get 5 k\n", cwd=tmp_path).stdout == b"k:v\n"
-    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.long

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.batches import PADDING
 
 from scripts.dev.driver import MasterProcess, Result, run
@@ -79,8 +80,8 @@ KNOWN = re.compile(
 )
 
 
-@pytest.mark.parametrize(
-    "options", [(), ("--no-pipeline", "--fsync", "interval", "--gossip-interval", "0.01")], ids=str
+@tiers.parametrize(
+    "options", ci=[()], search=[("--no-pipeline", "--fsync", "interval", "--gossip-interval", "0.01")], ids=str
 )
 def test_every_process_limit(
     options: tuple[str, ...],
@@ -192,7 +193,7 @@ needs_gil = pytest.mark.skipif(
 
 
 @needs_gil
-@pytest.mark.parametrize("mebibytes", [32, 40, 72, 100, 140, 160, 200, 300])
+@tiers.parametrize("mebibytes", ci=[40, 100, 160], search=[32, 72, 140, 200, 300])
 def test_memory_limit(mebibytes: int) -> None:
     if shutil.which("prlimit") is None:
         pytest.skip("prlimit is missing")
@@ -202,7 +203,7 @@ def test_memory_limit(mebibytes: int) -> None:
 
 
 @needs_gil
-@pytest.mark.parametrize("spare_mebibytes", range(3, 16))
+@tiers.parametrize("spare_mebibytes", ci=[4, 7, 10, 13], search=range(3, 16))
 def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
     """A shared library that can't be mapped raises ImportError, but its package is not to blame."""
     if shutil.which("prlimit") is None:

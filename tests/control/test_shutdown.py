@@ -8,9 +8,11 @@ import subprocess
 import sys
 import threading
 import time
+from itertools import product
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.faults import wait_until_read
 from support.small_cluster import CLUSTER, assert_all_exited, cluster, is_gone
 
@@ -22,7 +24,7 @@ SLACK_SECONDS = 4.0
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("turn", range(5))
+@tiers.parametrize("turn", ci=[0], search=range(5))
 def test_simultaneous_signals(turn: int) -> None:
     with cluster() as (master, _):
         for signum in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
@@ -90,15 +92,19 @@ def assert_clean_shutdown(master: MasterProcess, pids: dict[str, int], how: sign
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", [None, *SIGNALS], ids=str)
+@tiers.parametrize("how", ci=[None, signal.SIGHUP], search=SIGNALS, ids=str)
 def test_clean_shutdown(how: signal.Signals | None) -> None:
     with cluster() as (master, pids):
         assert_clean_shutdown(master, pids, how)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("frozen", ["server 0", "client 5", "watchdog 0", "spawner"])
-@pytest.mark.parametrize("how", [None, signal.SIGTERM], ids=str)
+@tiers.parametrize(
+    ("how", "frozen"),
+    ci=[(None, "watchdog 0"), (signal.SIGTERM, "spawner")],
+    search=product([None, signal.SIGTERM], ["server 0", "client 5", "watchdog 0", "spawner"]),
+    ids=str,
+)
 def test_shutdown_with_frozen_process(how: signal.Signals | None, frozen: str) -> None:
     with cluster() as (master, pids):
         master.signal(frozen, signal.SIGSTOP)
@@ -106,11 +112,11 @@ def test_shutdown_with_frozen_process(how: signal.Signals | None, frozen: str) -
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("line", "how"),
-    [
+    ci=[("stabilize", signal.SIGTERM), ("put 5 k w", signal.SIGINT)],
+    search=[
         *(("stabilize", how) for how in SIGNALS),
-        ("put 5 k w", signal.SIGINT),
         ("get 5 k", signal.SIGTERM),
         ("printStore 0", signal.SIGHUP),
         ("breakConnection 0 1", signal.SIGTERM),
@@ -141,7 +147,7 @@ def test_signal_during_startup() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", SIGNALS, ids=str)
+@tiers.parametrize("how", ci=[signal.SIGINT], search=SIGNALS, ids=str)
 def test_signal_during_puts(how: signal.Signals) -> None:
     with cluster() as (master, pids):
         stream = b"".join(b"put %d k%d %d\n" % (5 + n % 2, n % 100, n) for n in range(200_000))
@@ -160,8 +166,11 @@ def test_signal_during_puts(how: signal.Signals) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("frozen", [None, "server 0", "client 5", "watchdog 0"])
-@pytest.mark.parametrize("line", ["", "stabilize"], ids=["idle", "busy"])
+@tiers.parametrize(
+    ("frozen", "line"),
+    ci=[(None, ""), ("client 5", ""), ("watchdog 0", "stabilize")],
+    search=product([None, "server 0", "client 5", "watchdog 0"], ["", "stabilize"]),
+)
 def test_master_killed(frozen: str | None, line: str) -> None:
     with cluster() as (master, pids):
         if frozen:
@@ -194,7 +203,7 @@ def test_master_killed_during_joins() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&-", "<&- >&- 2>&-", ">/dev/full"])
+@tiers.parametrize("closed", ci=["2>&-", "<&- >&- 2>&-"], search=["<&-", ">&-", "<&- >&-", ">/dev/full"])
 def test_closed_standard_streams(closed: str, tmp_path: Path) -> None:
     """Nothing hangs, nothing is left, and no store contains what was written to a stream."""
     script = tmp_path / "script"

@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import tiers
 from support.errors import timed_out
 from support.faults import assert_clear, master_with_hanging_disks, wait_until_read
 
@@ -29,6 +30,7 @@ def warm_up(master: MasterProcess, servers: int) -> None:
     assert master.do("\n".join([*lines, "stabilize"])).errors == []
 
 
+@pytest.mark.search
 @pytest.mark.parametrize("frozen", [(1,), (0, 1, 2)], ids=str)
 def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
     with MasterProcess(*OPTIONS) as master:
@@ -39,6 +41,7 @@ def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
         assert errors == ["stabilize: " + timed_out(f"server {server}", 2) for server in frozen]
 
 
+@pytest.mark.search
 def test_server_freezes_midway() -> None:
     """The other servers still converge."""
     rng = Random(1)
@@ -74,7 +77,7 @@ def test_server_freezes_midway() -> None:
             assert master.do(f"printStore {victim}").stdout == stores[0].stdout
 
 
-@pytest.mark.parametrize("frozen", [(4,), (0, 1, 2, 3, 4)], ids=str)
+@tiers.parametrize("frozen", ci=[(4,)], search=[(0, 1, 2, 3, 4)], ids=str)
 def test_frozen_servers(frozen: tuple[int, ...]) -> None:
     with MasterProcess(*OPTIONS) as master:
         warm_up(master, 5)
@@ -96,6 +99,7 @@ def test_frozen_servers(frozen: tuple[int, ...]) -> None:
         assert output.lines == [*(f"k{server}:v" for server in range(5)), "warm:v"]
 
 
+@pytest.mark.search
 def test_frozen_watchdog_and_server() -> None:
     """The watchdogs that would kill the frozen servers are frozen as well."""
     with MasterProcess(*OPTIONS) as master:
@@ -111,6 +115,7 @@ def test_frozen_watchdog_and_server() -> None:
         assert master.do("joinServer 1\nstabilize\nprintStore 1") == (b"k0:v\nk1:v\nk2:v\nwarm:v\n", [])
 
 
+@pytest.mark.search
 def test_frozen_clients() -> None:
     with MasterProcess(*OPTIONS) as master:
         warm_up(master, 3)
@@ -121,6 +126,7 @@ def test_frozen_clients() -> None:
         assert [error.partition(" made")[0] for error in output.errors] == ["stabilize: server 1"]
 
 
+@pytest.mark.search
 def test_servers_freeze_in_turn() -> None:
     """Some servers freeze after they have already answered."""
     lines = ["joinServer 0"]
@@ -155,7 +161,7 @@ def test_everything_frozen() -> None:
         assert [name for name in master.pids() if name.startswith("server")] == []
 
 
-@pytest.mark.parametrize("hung", [(1,), (0, 2, 4)])
+@tiers.parametrize("hung", ci=[(0, 2, 4)], search=[(1,)])
 def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
     """These servers answer pings. Without --timeout, they get no more time than frozen ones."""
     with master_with_hanging_disks(tmp_path, "--gossip-interval", "0") as master:
@@ -173,7 +179,7 @@ def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
         assert all(store == stores[0] for store in stores), output
 
 
-@pytest.mark.parametrize("slow", [0, 1])
+@tiers.parametrize("slow", ci=[1], search=[0])
 def test_explicit_timeout_applies_to_a_slow_disk(slow: int, tmp_path: Path) -> None:
     with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
         warm_up(master, 2)
@@ -208,13 +214,10 @@ sys.exit(master.main())
 """
 
 
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("method", "fault", "seconds"),
-    [
-        ("server.Server.exposed_context", "deadlock", 4),
-        ("node.protocol.peer.Peer.answer_pull", "deadlock", 2),
-        ("node.protocol.peer.Peer.answer_pull", "spin", 2),
-    ],
+    ci=[("server.Server.exposed_context", "deadlock", 4), ("node.protocol.peer.Peer.answer_pull", "deadlock", 2)],
+    search=[("node.protocol.peer.Peer.answer_pull", "spin", 2)],
 )
 def test_stuck_server_that_answers_pings(method: str, fault: str, seconds: int) -> None:
     """It gets at most one extension, and the neighbour that waits for it survives."""

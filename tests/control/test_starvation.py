@@ -23,10 +23,18 @@ VALUE = "x" * 500_000
     ("script", "lines"),
     [
         pytest.param(
-            f"put 5 l {VALUE}\nget 5 l\nstabilize\nprintStore 1", [f"l:{VALUE}", "k:v", f"l:{VALUE}"], id="large"
+            f"put 5 l {VALUE}\nget 5 l\nstabilize\nprintStore 1",
+            [f"l:{VALUE}", "k:v", f"l:{VALUE}"],
+            id="large",
+            marks=pytest.mark.search,
         ),
         pytest.param("put 5 k w\nget 6 k\n" * 200, ["k:ERR_KEY"] * 200, id="batch"),
-        pytest.param("killServer 0\njoinServer 0\njoinServer 2\njoinClient 7 0\nget 7 k", ["k:v"], id="join"),
+        pytest.param(
+            "killServer 0\njoinServer 0\njoinServer 2\njoinClient 7 0\nget 7 k",
+            ["k:v"],
+            id="join",
+            marks=pytest.mark.search,
+        ),
     ],
 )
 def test_starved_cluster(script: str, lines: list[str]) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.batches import batching_master
 from support.errors import timed_out
 from support.faults import master_with_hanging_disks, wait_until_idle
@@ -43,11 +44,11 @@ def pause_run(master: MasterProcess, resumed_last: int) -> None:
 @pytest.mark.parametrize(
     ("awaited", "script", "stdout"),
     [
-        pytest.param("server 0", "get 5 k", b"k:v\n", id="single"),
-        pytest.param("server 0", "put 5 k w\nget 6 k", b"k:w\n", id="batch"),
+        pytest.param("server 0", "get 5 k", b"k:v\n", id="single", marks=pytest.mark.search),
+        pytest.param("server 0", "put 5 k w\nget 6 k", b"k:w\n", id="batch", marks=pytest.mark.search),
         pytest.param("server 0", f"put 5 k {'x' * (1 << 20)}", b"", id="mid-message"),
-        pytest.param("server 0", "stabilize\nprintStore 1", b"k:v\n", id="stabilize"),
-        pytest.param("spawner", "joinServer 2", b"", id="join"),
+        pytest.param("server 0", "stabilize\nprintStore 1", b"k:v\n", id="stabilize", marks=pytest.mark.search),
+        pytest.param("spawner", "joinServer 2", b"", id="join", marks=pytest.mark.search),
     ],
 )
 def test_paused_run(awaited: str, script: str, stdout: bytes, request: pytest.FixtureRequest) -> None:
@@ -73,8 +74,10 @@ def test_pause_while_waiting_for_lock(tmp_path: Path) -> None:
         assert master.do() == (b"", [])
 
 
-@pytest.mark.parametrize(
-    ("caller", "script"), [("client 5", "get 5 k"), ("client 5", "put 5 k v\nget 5 k"), ("master", "printStore 0")]
+@tiers.parametrize(
+    ("caller", "script"),
+    ci=[("client 5", "get 5 k"), ("master", "printStore 0")],
+    search=[("client 5", "put 5 k v\nget 5 k")],
 )
 def test_server_that_answers_probe_survives(caller: str, script: str) -> None:
     """The server is stopped until its caller times out and opens the probe connection."""

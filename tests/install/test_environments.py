@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import rpyc
+from support import tiers
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 from support.interpreters import both_pythons, small_environment
 from support.product import SCRIPTS
@@ -64,20 +65,21 @@ def test_launcher_ignores_python_variables(checkout: Path, user_modules: Path) -
     assert_runs([str(checkout / "master")], user_modules.parent, VARIABLES | FATAL)
 
 
+@pytest.mark.search
 @pytest.mark.parametrize("variable", VARIABLES)
 def test_master_py_ignores_python_variables(variable: str, user_modules: Path) -> None:
     assert_runs([sys.executable, str(ROOT / "master.py")], user_modules.parent, {variable: VARIABLES[variable]})
 
 
 @needs_venv
-@pytest.mark.parametrize("option", ["-P", "-I", "-E", "-O", "-Xutf8", "-Xlazy_imports=all", "-Werror"])
+@tiers.parametrize("option", ci=["-I", "-Xlazy_imports=all"], search=["-P", "-E", "-O", "-Xutf8", "-Werror"])
 def test_python_options_have_no_effect(option: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE), (bare_python(), {})):
         assert_runs([python, option, str(ROOT / "master.py")], user_modules.parent, variables)
 
 
 @needs_venv
-@pytest.mark.parametrize("script", SCRIPTS)
+@tiers.parametrize("script", ci=["outcomes.py", "simulate.py"], search=SCRIPTS)
 def test_scripts_ignore_variables(script: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE)):
         done = subprocess.run(
@@ -89,6 +91,19 @@ def test_scripts_ignore_variables(script: str, user_modules: Path) -> None:
         )
         assert done.stdout.startswith(f"usage: {script} ".encode())
         assert (done.stderr, done.returncode) == (b"", 0)
+
+
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_scripts_enter_the_environment_first(script: str) -> None:
+    """That is what makes them ignore the variables."""
+    _docstring, *statements = map(ast.unparse, ast.parse((ROOT / "scripts" / script).read_text()).body[:6])
+    assert statements[:4] == [
+        "import os",
+        "import sys",
+        "sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))",
+        "from base import environment",
+    ]
+    assert statements[4].startswith("environment.enter(__name__")
 
 
 @needs_venv
@@ -200,8 +215,11 @@ def test_usable_package_is_accepted(package: str, version: object) -> None:
     assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
 
 
-@pytest.mark.parametrize("is_stamped", [False, True], ids=["unstamped", "stamped"])
-@pytest.mark.parametrize("fault", ["no msgpack", "too old", "upgraded"])
+@tiers.parametrize(
+    ("fault", "is_stamped"),
+    ci=[("no msgpack", True), ("too old", False), ("upgraded", True)],
+    search=[("no msgpack", False), ("too old", True), ("upgraded", False)],
+)
 def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str, is_stamped: bool) -> None:
     """The user's own environment lacks only optional packages."""
     (checkout / ".venv").unlink()

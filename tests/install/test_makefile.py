@@ -14,18 +14,17 @@ from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 
 from scripts.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 
-NAMES = ("a b.txt", "it's.txt", 'say "x".txt', "$HOME.txt", "$(x.txt", "-x.txt", "a;b&c.txt", "`x`#\\.txt")
-
 
 @needs_venv
-@pytest.mark.parametrize("name", NAMES)
-def test_run_accepts_any_file_name(name: str, checkout: Path) -> None:
+def test_run_accepts_any_file_name(checkout: Path) -> None:
+    name = """-it's "x" $HOME $(x a;b&c `x`#\\.txt"""
     (checkout / name).write_bytes(SCRIPT)
     done = make(checkout, "run", f"SCRIPT={name}")
     assert (done.returncode, errors(done)) == (0, [f"running {name}"])
@@ -191,8 +190,8 @@ def test_python_variable_may_be_a_relative_path(machine: Machine) -> None:
 
 
 @pytest.mark.skipif(not shutil.which("pyenv"), reason="needs pyenv")
-@pytest.mark.parametrize(
-    ("is_selected", "arguments"), [(True, ()), (True, (f"PYTHON={Path(bare_python()).name}",)), (False, ())]
+@tiers.parametrize(
+    ("is_selected", "arguments"), ci=[(True, ())], search=[(True, (f"PYTHON={Path(bare_python()).name}",)), (False, ())]
 )
 def test_pyenv_need_not_have_the_checkouts_version(
     checkout: Path, tmp_path: Path, is_selected: bool, arguments: tuple[str, ...]

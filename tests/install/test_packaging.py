@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.background import starting_master
 from support.batches import PADDING
 from support.examples import assert_examples_work
@@ -145,7 +146,7 @@ def test_only_daadkvs_is_installed(installed: Path) -> None:
     assert subprocess.run(check, capture_output=True, check=False).returncode == 0
 
 
-@pytest.mark.parametrize("variables", [{}, {"PYTHONPATH": "."}, {"PYTHONSAFEPATH": "1"}], ids=str)
+@tiers.parametrize("variables", ci=[{"PYTHONPATH": "."}], search=[{}, {"PYTHONSAFEPATH": "1"}], ids=str)
 def test_command_runs_scripts(installed: Path, tmp_path: Path, variables: dict[str, str]) -> None:
     """The current directory has modules with the same names as ours."""
     for name in ("client", "model", "base", "node", "control"):
@@ -307,9 +308,10 @@ def test_python_m(installed: Path, tmp_path: Path) -> None:
         assert "joinServer" in output(python, "-m", "daadkvs", "generate", cwd=cwd)
 
 
-def test_pytest_in_checkout(installed: Path) -> None:
+@tiers.parametrize("path", ci=["tests/test_layers.py"], search=["tests"])
+def test_pytest_in_checkout(installed: Path, path: str) -> None:
     """requirements.txt is enough to collect the whole suite, and the installed plugin doesn't interfere."""
-    assert "1 passed" in output(installed / "bin" / "pytest", "-k", "test_imports_make_no_cycle", cwd=ROOT)
+    assert "1 passed" in output(installed / "bin" / "pytest", path, "-k", "test_imports_make_no_cycle", cwd=ROOT)
 
 
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["scripts.fixtures"]'])
@@ -356,7 +358,7 @@ def test_editable_install_follows_source(tmp_path: Path) -> None:
     assert output("env/bin/python", "-c", "import daadkvs; print(daadkvs.X)", cwd=tmp_path) == "7\n"
 
 
-@pytest.mark.long
+@pytest.mark.search
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a clone")
 def test_upgrade_from_first_release(wheel: Path, tmp_path: Path) -> None:
     output("git", "archive", "--output", tmp_path / "old.tar", "--prefix=old/", "cfd5edc", cwd=ROOT)

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.batches import PADDING, batching_master
 from support.errors import died, not_running, timed_out
 
@@ -164,8 +165,9 @@ def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("frozen", ["server 1", "client 11"])
-@pytest.mark.parametrize("earlier", [1, 3])
+@tiers.parametrize(
+    ("earlier", "frozen"), ci=[(1, "server 1"), (3, "client 11")], search=[(1, "client 11"), (3, "server 1")]
+)
 def test_death_is_reported_by_first_command_that_uses_the_process(tmp_path: Path, frozen: str, earlier: int) -> None:
     """The *earlier* commands run again alone, or as a batch."""
     with two_servers(tmp_path, timeout="1.5") as master:

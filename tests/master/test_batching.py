@@ -17,6 +17,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import tiers
 from support.batches import PADDING, batching_master, run_batched
 from support.errors import died, timed_out
 from support.faults import wait_until_idle
@@ -42,7 +43,7 @@ def test_dense_scripts_match_serial(pytestconfig: pytest.Config) -> None:
         return None if batched == one_by_one else seed
 
     with ThreadPoolExecutor(2) as pool:
-        assert [seed for seed in pool.map(compare, range(pytestconfig.getoption("--seeds"))) if seed is not None] == []
+        assert [seed for seed in pool.map(compare, tiers.seeds(pytestconfig)) if seed is not None] == []
 
 
 @pytest.mark.parametrize(
@@ -135,7 +136,7 @@ def batch_script(puts: int = 3000) -> list[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("after", "puts"), [(0, 600), (6000, 3000), (15_000, 3000)])
+@tiers.parametrize(("after", "puts"), ci=[(6000, 3000)], search=[(0, 600), (15_000, 3000)])
 def test_server_killed_in_batch(after: int, puts: int) -> None:
     """From some command on, all commands at server 0 fail, and all others work. What was printed before is valid."""
     script = batch_script(puts)
@@ -158,7 +159,7 @@ def test_server_killed_in_batch(after: int, puts: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("after", "puts"), [(0, 600), (8000, 3000), (16_000, 3000)])
+@tiers.parametrize(("after", "puts"), ci=[(8000, 3000)], search=[(0, 600), (16_000, 3000)])
 def test_client_killed_in_batch(after: int, puts: int) -> None:
     with killed_during_script(batch_script(puts), "client 10", after, "--timeout", "2") as (master, printed, errors):
         got = {int(line.partition(":v")[2]) for line in printed}

@@ -4,6 +4,7 @@ import sys
 from random import Random
 
 import pytest
+from support import tiers
 from support.results import assert_errors, assert_silent
 
 from scripts.dev.driver import run
@@ -12,7 +13,7 @@ MIB = 1 << 20
 PAIR = "joinServer 0\njoinClient 5 0\n"
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_4000_puts() -> None:
     lines = [f"joinServer {server}" for server in range(5)]
     lines += [f"joinClient {10 + server} {server}" for server in range(5)]
@@ -79,7 +80,7 @@ OVERSIZED = {  # name: (start of the line, repeated part, end of the line, size 
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="not applicable: only Linux enforces ulimit -v")
-@pytest.mark.parametrize("case", OVERSIZED)
+@tiers.parametrize("case", ci=["non-ASCII words", "many ids", "whitespace", "shape", "JSON line"], search=OVERSIZED)
 @pytest.mark.long
 def test_refusal_under_memory_limit(case: str) -> None:
     start, part, end, size, error = OVERSIZED[case]

@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import tiers
 from support.background import read_line, running
 from support.lone_server import MIB
 
@@ -51,7 +52,7 @@ def mixed_script(random: Random, count: int) -> tuple[bytes, bytes, list[int]]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=str)
+@tiers.parametrize("options", ci=[()], search=[("--no-pipeline",)], ids=str)
 def test_valid_lines_run_between_garbage(options: tuple[str, ...]) -> None:
     script, printed, bad = mixed_script(Random(5), 3_000)
     result = run(script, "--gossip-interval", "0", *options)

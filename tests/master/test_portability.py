@@ -4,6 +4,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.elsewhere import environment
 from support.transcripts import TRANSCRIPTS, Backend, assert_expected_output, first_of_each_family
 
@@ -14,7 +15,9 @@ pytestmark = pytest.mark.long
 
 ALL_NINE = ROOT / "tests" / "commands" / "all-nine-commands.txt"
 
-SAMPLE = sorted({*first_of_each_family(TRANSCRIPTS).values(), *(one for one in TRANSCRIPTS if "frozen" in one.stem)})
+FAMILIES = first_of_each_family(TRANSCRIPTS)
+
+SAMPLE = sorted({*FAMILIES.values(), *(one for one in TRANSCRIPTS if "frozen" in one.stem)})
 """Timeouts and kills use the system most. .ci/emulated-macos runs all transcripts without those APIs."""
 
 
@@ -39,6 +42,6 @@ def test_master_starts(tmp_path: Path, python: Path, monkeypatch: pytest.MonkeyP
     assert_expected_output(ALL_NINE, OtherSystem(tmp_path / "data", python))
 
 
-@pytest.mark.parametrize("path", SAMPLE, ids=lambda path: path.stem)
+@tiers.parametrize("path", ci=[FAMILIES["frozen"], FAMILIES["outside"]], search=SAMPLE, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
     assert_expected_output(path, OtherSystem(tmp_path / "data", python))

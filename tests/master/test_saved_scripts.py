@@ -8,7 +8,7 @@ from itertools import product
 from pathlib import Path
 
 import pytest
-from support import forking
+from support import forking, tiers
 
 from base.system import text
 from control.language import line_reader
@@ -55,10 +55,10 @@ def outcomes(script: bytes) -> bytes:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
-def test_saved_script_runs(saved: bytes) -> None:
+@tiers.parametrize("how", ci=["concatenated", "in capitals", "with Unicode whitespace"], search=SAVED)
+def test_saved_script_runs(how: str) -> None:
     """Check standard input and `outcomes`. tests/test_every_reader.py has the other entry points."""
-    piped = run(saved)
+    piped = run(saved := SAVED[how])
     assert (piped.stdout.decode(), piped.errors, piped.status) == (PRINTED, [], 0)
     assert outcomes(saved) == outcomes(CLEAN.encode())
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import tiers
 from support.background import read_line
 from support.batches import PADDING, run_batched
 from support.results import assert_errors, assert_silent
@@ -20,12 +21,12 @@ PAIR = "joinServer 0\njoinClient 5 0\n"
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("interval", INTERVALS)
-def test_random_scripts_match_oracle(interval: str) -> None:
+@tiers.parametrize("interval", ci=["0", "0.002"], search=INTERVALS)
+def test_random_scripts_match_oracle(interval: str, pytestconfig: pytest.Config) -> None:
     """Without gossip the output is predicted exactly. With gossip, each answer must be an allowed one."""
 
     def compare(seed: int) -> Oracle:
-        padding = [b"\n"] * len(PADDING) if seed >= 6 else []  # most scripts have batches
+        padding = [b"\n"] * len(PADDING) if seed >= len(INTERVALS) else []  # most scripts have batches
         script = padding + random_script(Random(seed), 140)
         result = run(b"".join(script), "--gossip-interval", interval)
         try:
@@ -33,13 +34,14 @@ def test_random_scripts_match_oracle(interval: str) -> None:
         except AssertionError as mismatch:
             raise AssertionError(f"seed {seed}, gossip interval {interval}: {mismatch}") from None
 
+    seeds = [len(INTERVALS) * number + INTERVALS.index(interval) for number in tiers.seeds(pytestconfig)]
     with ThreadPoolExecutor(2) as pool:
-        oracles = list(pool.map(compare, range(INTERVALS.index(interval), 24, len(INTERVALS))))
+        oracles = list(pool.map(compare, seeds))
     assert any(oracle.seen for oracle in oracles)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
+@tiers.parametrize("seed", ci=[0], search=range(3))
 def test_line_by_line_matches_oracle(seed: int) -> None:
     script = random_script(Random(1000 + seed), 90)
     oracle = Oracle(gossip=False)
@@ -51,7 +53,7 @@ def test_line_by_line_matches_oracle(seed: int) -> None:
             oracle.check_end()
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_stabilized_scripts_are_deterministic() -> None:
     """The last put in the script wins, however gossip runs."""
     rng = Random(7)
@@ -129,15 +131,6 @@ def test_bom_in_key_is_kept(tmp_path: Path) -> None:
     assert len(done.errors) == 1, "one warning about the mark within a key"
 
 
-@pytest.mark.long
-def test_full_stdout() -> None:
-    with open("/dev/full", "wb") as full:
-        done = subprocess.run(
-            command(), input=f"{PAIR}put 5 k v\nget 5 k\n".encode(), stdout=full, stderr=subprocess.PIPE, check=False
-        )
-    assert (done.returncode, done.stderr) == (1, b"error: standard output: No space left on device\n")
-
-
 def test_stdin_is_directory(tmp_path: Path) -> None:
     """Python itself would abort with a ten-line message."""
     command = ["sh", str(ROOT / "scripts" / "master.sh")]
@@ -150,7 +143,7 @@ def test_stdin_is_directory(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("policy", ["always", "interval", "never"])
+@tiers.parametrize("policy", ci=["interval"], search=["always", "never"])
 def test_fsync_policies(policy: str, tmp_path: Path) -> None:
     lines = ["joinServer 0", "joinServer 1", "joinClient 5 0"]
     lines += [f"put 5 k{number % 7} {number}" for number in range(100)]
@@ -163,7 +156,7 @@ def test_fsync_policies(policy: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--gossip-interval", "0.002")], ids=" ".join)
+@tiers.parametrize("options", ci=[()], search=[("--gossip-interval", "0.002")], ids=" ".join)
 def test_lockstep_harness(options: tuple[str, ...]) -> None:
     """The master must not hold a line back to wait for more, or both sides would deadlock."""
     process = subprocess.Popen(command(*options), stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
+from support import tiers
 
 from daadkvs import DaadkvsError, Run
 from scripts.dev import driver
@@ -78,7 +79,7 @@ def test_snapshot_shows_a_loser_only_as_a_sibling(run: Run) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("keys", "size"), [(3, 600_000), (8000, 3)])
+@tiers.parametrize(("keys", "size"), ci=[(3, 600_000)], search=[(8000, 3)])
 def test_revived_server_sends_several_chunks_of_conflicts(keys: int, size: int) -> None:
     losers = "".join(f"put 13 k{number} {'x' * size}\n" for number in range(keys))
     winners = "".join(f"put 11 k{number} new\n" for number in range(keys))

@@ -79,11 +79,13 @@ def run_on_one_core(scripts: list[Path], at_once: int, *prefix: str) -> Results:
         return {script.name: result for script, result in zip(scripts, pool.map(run, scripts), strict=True)}
 
 
+@pytest.mark.search
 def test_many_at_once_on_one_core(scripts: list[Path]) -> None:
     scripts = list(dict.fromkeys(scripts + COMMAND_FILES))
     assert run_on_one_core(scripts, AT_ONCE) == expected(scripts)
 
 
+@pytest.mark.search
 def test_starved_of_cpu(scripts: list[Path]) -> None:
     """Each gets about 2% of a core. At an even lower priority, the last ones could not finish beside other tests."""
     with busy_loops(1, seconds=8):

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from support import forking
+from support import forking, tiers
 from support.batches import PADDING
 from support.sync_journal import MASTER
 
@@ -110,7 +110,7 @@ def stored(folder: Path) -> list[tuple[int, str, str, list[tuple[int, int]]]]:
     ]
 
 
-@pytest.mark.parametrize("mode", ["plain", "history", "json"])
+@tiers.parametrize("mode", ci=["plain", "history"], search=["json"])
 def test_random_scripts_match_no_pipeline(mode: str, pytestconfig: pytest.Config, tmp_path: Path) -> None:
     """Every other run has a low limit on answers, so that servers abort."""
     spanned = 0

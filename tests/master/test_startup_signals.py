@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.checkouts import SCRIPT, make, needs_venv
 from support.terminal import Terminal
 
@@ -56,7 +57,7 @@ def test_fork_server_survives_ctrl_c(tmp_path: Path) -> None:
 
 
 @needs_venv
-@pytest.mark.parametrize("program", ["master", "daadkvs"])
+@tiers.parametrize("program", ci=["master"], search=["daadkvs"])
 def test_early_ctrl_c_is_silent(program: str, checkout: Path) -> None:
     assert make(checkout).returncode == 0
     for delay_ms in range(0, 120, 3):
@@ -95,6 +96,7 @@ def test_ctrl_c_works_without_gnu_env(checkout: Path, tmp_path: Path) -> None:
         assert process.wait(LIMIT_SECONDS) == 128 + signal.SIGINT
 
 
+@pytest.mark.search
 @needs_venv
 def test_early_ctrl_c_at_prompt(checkout: Path, tmp_path: Path) -> None:
     assert make(checkout).returncode == 0

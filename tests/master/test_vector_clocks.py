@@ -6,6 +6,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import tiers
 from support.batches import PADDING, run_batched
 
 from daadkvs import Run
@@ -136,7 +137,7 @@ class World:
 
 @pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["batched", "serial"])
-@pytest.mark.parametrize("seed", range(3))
+@tiers.parametrize("seed", ci=[2], search=range(3))
 def test_random_scripts(seed: int, options: tuple[str, ...], tmp_path: Path) -> None:
     world = World(seed)
     done = (run if options else run_batched)(

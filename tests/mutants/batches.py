@@ -84,7 +84,10 @@ MUTANTS = [
         "            batch.is_logged = True\n            self.model.commit(decision)\n",
         violates("which nobody has written"),
         differential=fails(
-            "master/test_aborted_batches.py::test_random_scripts_match_both_ways", "assert wrong == []", "--seeds=2"
+            "master/test_aborted_batches.py::test_random_scripts_match_both_ways",
+            "assert wrong == []",
+            "--seeds=2",
+            "--search",
         ),
     ),
     Mutant(
@@ -174,7 +177,10 @@ MUTANTS = [
         "pass",
         violates("a discarded batch has changed the session of"),
         differential=fails(
-            "master/test_aborted_batches.py::test_random_scripts_match_both_ways", "assert wrong == []", "--seeds=2"
+            "master/test_aborted_batches.py::test_random_scripts_match_both_ways",
+            "assert wrong == []",
+            "--seeds=2",
+            "--search",
         ),
     ),
     Mutant(

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support import forking
+from support import forking, tiers
 
 from scripts.bench import Calibration, calibrate, warning
 from scripts.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
@@ -53,7 +53,7 @@ def test_cpu_time_of_new_process() -> None:
         assert cpu_seconds([new.pid]) > 0
 
 
-@pytest.mark.parametrize("tool", SHAPES)
+@tiers.parametrize("tool", ci=["check"], search=SHAPES)
 def test_tools_accept_their_shapes(tool) -> None:
     for shape in SHAPES[tool]:
         assert all(row.ratio > 0 for row in measure_shape(tool, shape._replace(size=5), times=1))
@@ -64,6 +64,7 @@ def test_failing_tool_is_not_measured() -> None:
         measure_shape("false", Shape("nothing", lambda *_: ["false"], size=0, yardsticks=1))
 
 
+@pytest.mark.search
 def test_comparison() -> None:
     compared = list(compare(f"{sys.executable} {PEERS / 'right.py'}", runs=1))
     assert len(compared) == 4

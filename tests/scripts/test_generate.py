@@ -13,7 +13,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from support import forking
+from support import forking, tiers
 from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 from support.topology import topology
@@ -36,11 +36,19 @@ def generate(*options: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("interval", "options"),
     [
-        ("0.005", ()),
+        pytest.param("0.005", (), marks=pytest.mark.search),
         ("0.005", ("--topology", "chain", *FAULTS)),
-        ("0", ("--topology", "ring", "--servers", "4", "--distribution", "zipf", *FAULTS)),
-        ("0.005", ("--topology", "star", "--clients", "9", "--reads", "0.9", *FAULTS)),
-        ("0", ("--topology", "tree", "--servers", "8", "--keys", "3", "--value-size", "1-300", *FAULTS)),
+        pytest.param(
+            "0", ("--topology", "ring", "--servers", "4", "--distribution", "zipf", *FAULTS), marks=pytest.mark.search
+        ),
+        pytest.param(
+            "0.005", ("--topology", "star", "--clients", "9", "--reads", "0.9", *FAULTS), marks=pytest.mark.search
+        ),
+        pytest.param(
+            "0",
+            ("--topology", "tree", "--servers", "8", "--keys", "3", "--value-size", "1-300", *FAULTS),
+            marks=pytest.mark.search,
+        ),
         ("0", ("--servers", "1", "--clients", "1", "--stabilize-every", "0", *FAULTS[:6])),
         ("0.005", ("--servers", "2", "--kill-every", "3", "--partition-every", "4", "--move-every", "2")),
     ],
@@ -66,7 +74,7 @@ def assert_valid(history: Path, script: str) -> None:
     assert verdict.operations == len(script.splitlines())
 
 
-@pytest.mark.long
+@pytest.mark.search
 @pytest.mark.parametrize(("seed", "interval"), [(0, "0"), (1, "0.005")])
 def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
     """The client is paused repeatedly for more than half the timeout, so its server aborts batches."""
@@ -80,7 +88,7 @@ def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
     assert_valid(history, script.read_text())
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_large_answers(tmp_path: Path) -> None:
     """Several clients of a server ask for more data than one batch may return."""
     options = "--servers 2 --clients 3 --reads 0.98 --value-size 400 --operations 2000 --keys 2"
@@ -93,7 +101,7 @@ def test_large_answers(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("interval", ["0", "0.005"])
+@tiers.parametrize("interval", ci=["0.005"], search=["0"])
 def test_slow_and_lossy_links(interval: str, tmp_path: Path) -> None:
     faults = ("--partition-every", "40", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "50")
     script = generate("--operations", "200", "--delay", "10ms", "--loss", "20%", *faults)

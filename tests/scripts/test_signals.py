@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.grades import SCRIPT, grade, hand_in
 
 from base.system.process_table import activity, children, descendants
@@ -149,7 +150,7 @@ def contents(folder: Path) -> dict[Path, bytes]:
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM], ids=lambda signum: signum.name)
+@tiers.parametrize("signum", ci=[signal.SIGTERM], search=[signal.SIGINT], ids=lambda signum: signum.name)
 def test_assignment_is_written_whole_or_not_at_all(signum: signal.Signals, tmp_path: Path) -> None:
     options = ["--hidden=1", "--seed=0"]
     assert grade(tmp_path / "whole", *options, script="assignment.py").returncode == 0

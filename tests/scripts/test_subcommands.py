@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from support import forking
+from support import forking, tiers
 from support.checkouts import SCRIPT, make, needs_venv
 from support.examples import assert_examples_work
 
@@ -36,7 +36,7 @@ def test_help_examples_run(name: str, checkout: Path) -> None:
     assert_examples_work(["./daadkvs", *name.split()], checkout)
 
 
-@pytest.mark.parametrize("name", ["", "run", "grade"])
+@tiers.parametrize("name", ci=["run"], search=["", "grade"])
 def test_help_without_make(name: str, checkout: Path) -> None:
     (checkout / ".venv").unlink()
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
@@ -76,6 +76,7 @@ def test_broken_pipe_is_silent(name: str) -> None:
     assert (done.stderr, done.returncode) == (b"", 2)
 
 
+@pytest.mark.search
 @needs_venv
 def test_ctrl_c_stops_lesson(checkout: Path) -> None:
     assert make(checkout).returncode == 0

@@ -28,7 +28,7 @@ from scripts.dev.driver import (
     send_signal,
     wait_until,
 )
-from support import forking
+from support import forking, tiers
 from support.leftovers import remove_run_folders
 
 PROMPT = "daadkvs> "
@@ -43,6 +43,8 @@ CTRL_A, CTRL_B, CTRL_C, CTRL_D, CTRL_E, CTRL_F, CTRL_P, CTRL_R, CTRL_Z = (chr(or
 XTERM, DUMB = "xterm-256color", "dumb"
 
 both_terminals = pytest.mark.parametrize("term", [XTERM, DUMB])
+either_terminal = tiers.parametrize("term", ci=[DUMB], search=[XTERM])
+"""For a rule that doesn't depend on how lines are read. The dumb terminal is the faster one."""
 
 
 class Terminal:

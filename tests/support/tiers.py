@@ -1,4 +1,4 @@
-"""Parametrize a test with a few cases for CI, and further ones that run only with --search."""
+"""Give a test a few cases for CI, and further ones that run only with --search."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -13,3 +13,9 @@ def parametrize(
     further = [[case] if isinstance(names, str) else case for case in search if case not in ci]
     marked = [pytest.param(*values, marks=pytest.mark.search) for values in further]
     return pytest.mark.parametrize(names, [*ci, *marked], **options)
+
+
+def seeds(config: pytest.Config) -> range:
+    """Return the seeds for random whole runs: all of --seeds with --search, and otherwise the first half."""
+    count = config.getoption("seeds")
+    return range(count if config.getoption("search") else max(1, count // 2))

@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.background import running, starting_master
 from support.leftovers import remove_run_folders
 from support.sources import copy_sources
@@ -187,7 +188,7 @@ def test_stores_in_tmpdir_are_removed(checkout: Path, started: list[IdleRun], tm
 # -- runs that are hard to find ------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("options", [[], ["--orphans"]], ids=str)
+@tiers.parametrize("options", ci=[["--orphans"]], search=[[]], ids=str)
 def test_orphans_without_titles(checkout: Path, started: list[IdleRun], options: list[str]) -> None:
     """An empty environment leaves no space for a process title."""
     started.append(IdleRun(checkout, alone=True))
@@ -266,14 +267,10 @@ def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, mo
     wait_until(lambda: healthy.is_gone() and hung.is_gone(), "the end of all runs")
 
 
-@pytest.mark.parametrize(
+@tiers.parametrize(
     "variables",
-    [
-        {"PATH": "{bare}"},
-        {"PYTHONPATH": "{bare}"},
-        {"PYTHONHOME": "/nonexistent"},
-        {"PYTHONSAFEPATH": "1", "PYTHONWARNINGS": "error", "PYTHONOPTIMIZE": "2"},
-    ],
+    ci=[{"PATH": "{bare}"}, {"PYTHONPATH": "{bare}"}],
+    search=[{"PYTHONHOME": "/nonexistent"}, {"PYTHONSAFEPATH": "1", "PYTHONWARNINGS": "error", "PYTHONOPTIMIZE": "2"}],
     ids=lambda variables: next(iter(variables)),
 )
 def test_needs_only_python(checkout: Path, started: list[IdleRun], tmp_path: Path, variables: dict[str, str]) -> None:

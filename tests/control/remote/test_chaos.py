@@ -1,6 +1,6 @@
 """Chaos tests on several hosts, with killed workers and agents and with network outages.
 
-`--hosts ROUNDS` runs more and longer rounds. `scripts/chaos.py --hosts` runs for any length of time.
+`--search --hosts ROUNDS` runs more and longer rounds. `scripts/chaos.py --hosts` runs for any length of time.
 """
 
 import pytest
@@ -9,7 +9,7 @@ from scripts.dev.chaos import EPOCHS, run_rounds
 from scripts.dev.lab_chaos import ClusterRound
 from scripts.dev.lab_dask import LabDaskCluster
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.search]
 
 
 @pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)

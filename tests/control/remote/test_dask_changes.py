@@ -86,18 +86,12 @@ def test_dask_logs_nothing(dask: LoopbackDask, tmp_path: Path) -> None:
 
 
 def test_second_worker_of_machine(dask: LoopbackDask) -> None:
-    dask.do("start beta", "start alpha")
-    with MasterProcess(*dask.options) as master:
-        assert refusal(master, 1) == "it shares a machine with alpha, and a run uses only one worker per machine"
-
-
-def test_cache_hides_no_worker(dask: LoopbackDask) -> None:
     """Dask's client refreshes a cache that has no workers, here so often that it overwrites some answers."""
-    dask.do("start alpha", "start beta")
+    dask.do("start beta", "start alpha")
     environment = {"DASK_DISTRIBUTED__CLIENT__SCHEDULER_INFO_INTERVAL": "1ms"}
     with MasterProcess(*dask.options, environment=environment) as master:
         for _ in range(100):
-            assert "shares a machine" in refusal(master, 1)
+            assert refusal(master, 1) == "it shares a machine with alpha, and a run uses only one worker per machine"
 
 
 def test_new_worker_hides_no_host(dask: LoopbackDask, tmp_path: Path) -> None:

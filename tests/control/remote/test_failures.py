@@ -335,7 +335,6 @@ def lose_beta(master: LabMasterProcess) -> None:
     assert deaths(master.do("get 11 a\nprintStore 1").errors) == ["client 11", "server 1"]
 
 
-@ssh_in_ci
 def test_large_request_after_loss(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster, "--timeout", "60") as master:
         lose_beta(master)
@@ -399,7 +398,7 @@ def test_frozen_agent_blocks_no_other_host(fresh_cluster: LabCluster) -> None:
         assert output == (b"b:2\n", ["joinClient: " + not_running("server 99")])
 
 
-@ssh_in_ci
+@both_backends("fresh_cluster", ci=BACKENDS)
 def test_agent_frozen(fresh_cluster: LabCluster) -> None:
     """The host's other processes keep working, and the agent is killed at the end."""
     host = beta(fresh_cluster)
@@ -408,6 +407,7 @@ def test_agent_frozen(fresh_cluster: LabCluster) -> None:
         assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
+@ssh_in_ci
 def test_crash_on_stalled_host(fresh_cluster: LabCluster) -> None:
     """Stabilize waits only briefly for the watchdog, but the host gets its full time."""
     host = beta(fresh_cluster)
@@ -577,7 +577,7 @@ def test_no_route_for_put(fresh_cluster: LabCluster) -> None:
 
 
 def test_no_route_for_batch(fresh_cluster: LabCluster) -> None:
-    check_network_fault_is_named(fresh_cluster, "put 10 k v\n" * 20)
+    check_network_fault_is_named(fresh_cluster, PADDING + "put 10 k v\n" * 20)
 
 
 def test_no_route_for_stabilize(fresh_cluster: LabCluster) -> None:

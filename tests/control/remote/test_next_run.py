@@ -1,7 +1,7 @@
 """After a fault on several hosts, the next run finds exactly the puts that the last one reported.
 
 A fault hits just after a log has grown, when a batch is most likely to be undecided. The seed fixes the script and the
-fault, but not the timing. `--seeds N` sets the number of runs per backend.
+fault, but not the timing. `--search --seeds N` sets the number of runs per backend.
 """
 
 import json
@@ -15,7 +15,8 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from support.hosts import BACKENDS, WORKERS
+from support import tiers
+from support.hosts import WORKERS, both_backends
 
 from scripts.dev.driver import LIMIT_SECONDS, command, wait_until
 from scripts.dev.lab import only_child
@@ -119,12 +120,12 @@ def send(signum: int, *pids: int) -> None:
             os.kill(pid, signum)
 
 
-@pytest.mark.parametrize("fresh_cluster", BACKENDS, indirect=True)
+@both_backends("fresh_cluster", ci=["ssh"])
 def test_next_run_finds_what_was_reported(
     fresh_cluster: LabCluster, tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:
     wrong, replies = {}, Counter()
-    for seed in range(pytestconfig.getoption("--seeds")):
+    for seed in tiers.seeds(pytestconfig):
         scenario = Scenario(fresh_cluster, seed, tmp_path / f"output-{seed}")
         reported = scenario.first_run()
         replies.update(reported.values())

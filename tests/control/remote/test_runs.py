@@ -52,6 +52,7 @@ def test_failed_joins_take_no_turn(cluster: LabCluster) -> None:
         assert kinds == ["agent"] * 3 + ["client"] + ["server"] * 3 + ["spawner"] + ["watchdog"] * 3
 
 
+@pytest.mark.search
 def test_run_ends_with_failed_joins(cluster: LabCluster) -> None:
     result = run_on(cluster, "joinServer 0\njoinClient 5 1\njoinClient 6 1\njoinClient 7 1\n")
     assert (result.stdout, len(result.errors), result.status) == (b"", 3, 1)
@@ -88,6 +89,7 @@ def test_hosts_in_python(cluster: LabCluster) -> None:
     assert done.stdout == "{0: 'alpha', 1: 'beta', 5: 'gamma'} [[0, 1]]\n"
 
 
+@pytest.mark.search
 def test_tour(cluster: LabCluster) -> None:
     script = (ROOT / "examples" / "tour.txt").read_bytes()
     assert run_on(cluster, script) == run(script)

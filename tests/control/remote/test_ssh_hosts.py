@@ -82,8 +82,8 @@ def test_host_list_from_a_pipe(cluster: SshCluster) -> None:
     assert run(SCRIPT, prefix=(*cluster.prefix, *shell)) == SUCCESS
 
 
-@pytest.mark.parametrize("script", [r'printf "Welcome\n\033[0m"', "echo 'daadkvs: hello'", "head -c 5000000 /dev/zero"])
-def test_output_of_login_shell(cluster: SshCluster, script: str) -> None:
+def test_output_of_login_shell(cluster: SshCluster) -> None:
+    script = r"head -c 5000000 /dev/zero; echo; echo 'daadkvs: hello'; printf 'Welcome\n\033[0m'"
     cluster.on_login(cluster.workers[0], script)
     assert run_on(cluster, "alpha") == SUCCESS
 

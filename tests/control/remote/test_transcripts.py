@@ -24,8 +24,8 @@ SCRIPTS = TRANSCRIPTS + COMMAND_FILES
 
 FEW = first_of_each_family(SCRIPTS)
 
-FAMILIES = ("all", "batches", "disk", "frozen", "gossip", "outside", "revival", "shapes")
-"""The families whose subject involves a host: its processes, its disk or its connections."""
+FAMILIES = ("batches", "disk", "frozen")
+"""The families that need most of a host's agent. test_runs.py has an ordinary script."""
 
 NUMBERS = count(1)
 

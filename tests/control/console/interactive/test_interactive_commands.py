@@ -12,9 +12,21 @@ import threading
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.local_ssh import path_with_local_ssh
 from support.pages import data_of
-from support.terminal import CTRL_C, CTRL_D, PROMPT, Terminal, both_terminals, freeze, sentences
+from support.terminal import (
+    CTRL_C,
+    CTRL_D,
+    DUMB,
+    PROMPT,
+    XTERM,
+    Terminal,
+    both_terminals,
+    either_terminal,
+    freeze,
+    sentences,
+)
 
 from base.diagnostics.tracing import read_run
 from base.system.process_table import children, descriptors, threads
@@ -55,7 +67,7 @@ def write_script(home: Path, text: str) -> str:
     return "~/a script.txt"
 
 
-@both_terminals
+@either_terminal
 def test_why_matches_report(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0", "--trace", str(tmp_path / "trace"), term=term) as terminal:
         assert terminal.do("why") == ["(no get to explain yet)"]
@@ -111,7 +123,7 @@ def test_why_names_another_source(tmp_path: Path) -> None:
         assert cited() == ["line 1 of ~/read", "line 2", "line 5 of ~/fill"]
 
 
-@both_terminals
+@either_terminal
 def test_run_shows_numbered_lines(tmp_path: Path, term: str) -> None:
     script = write_script(tmp_path, "# A comment\n\n" + "\n".join(STALE_SETUP) + "\nget 5 colour\nstatus\nget 5 shape")
     with Terminal(tmp_path, "--gossip-interval", "0", term=term) as terminal:
@@ -200,7 +212,7 @@ def test_paused_notice_with_data_dir(tmp_path: Path) -> None:
         assert max(map(len, notice)) < 80
 
 
-@both_terminals
+@either_terminal
 def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, term: str) -> None:
     """Without a reset, the script sees the data of its previous run."""
     script = write_script(tmp_path, "# A comment\njoinServer 0\njoinClient 5 0\nget 5 k\nput 5 k v\n")
@@ -248,7 +260,7 @@ def test_step_waits_for_enter(tmp_path: Path, term: str) -> None:
         assert terminal.do("get 5 k") == ["k:ERR_KEY"], "echo is back on"
 
 
-@both_terminals
+@tiers.parametrize("term", ci=[XTERM], search=[DUMB])
 def test_step_inspect_pause_resume(tmp_path: Path, term: str) -> None:
     script = write_script(tmp_path, "\n".join([*STALE_SETUP, "get 5 colour", "get 5 shape", "printStore 1"]))
     with Terminal(tmp_path, "--gossip-interval", "0", term=term) as terminal:
@@ -280,8 +292,9 @@ def test_step_inspect_pause_resume(tmp_path: Path, term: str) -> None:
         assert terminal.do("step") == ["error: step: no script is paused; usage: step FILE"]
 
 
-@both_terminals
-@pytest.mark.parametrize("key", [CTRL_C, CTRL_D], ids=["Ctrl-C", "Ctrl-D"])
+@tiers.parametrize(
+    ("key", "term"), ci=[(CTRL_C, XTERM), (CTRL_D, DUMB)], search=[(CTRL_C, DUMB), (CTRL_D, XTERM)], ids=repr
+)
 def test_other_keys_pause_step(tmp_path: Path, key: str, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         terminal.until_prompt()
@@ -403,7 +416,7 @@ def test_report_opens_browser(tmp_path: Path) -> None:
     assert "teal" in data_of(tmp_path / "report.html"), "it outlives the session"
 
 
-@both_terminals
+@tiers.parametrize("term", ci=[XTERM], search=[DUMB])
 def test_reset(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0", "--trace", str(tmp_path / "trace"), term=term) as terminal:
         move_to_stale_server(terminal)

@@ -10,6 +10,7 @@ import pytest
 from prompt_toolkit.input.ansi_escape_sequences import REVERSE_ANSI_SEQUENCES
 from prompt_toolkit.key_binding.defaults import load_key_bindings
 from prompt_toolkit.keys import Keys
+from support import tiers
 from support.terminal import (
     CTRL_A,
     CTRL_B,
@@ -75,8 +76,8 @@ def encode_keys(keys: tuple[str, ...]) -> str | None:
     return "".join(parts)
 
 
-@pytest.mark.parametrize("place", ["at the end", "in the middle", "at the beginning"])
 @pytest.mark.long
+@tiers.parametrize("place", ci=["in the middle"], search=["at the end", "at the beginning"])
 def test_no_key_loses_input(tmp_path: Path, place: str) -> None:
     """Type `hello`, a key and `WORLD`. The letters of each word must be entered, in order."""
     move = {"at the end": "", "in the middle": CTRL_B * 3, "at the beginning": CTRL_A}[place]
@@ -235,8 +236,8 @@ def test_hints(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @both_terminals
-@pytest.mark.parametrize(
-    "line", [b"put 5 \xff\xfe\xc3 v\xe9", "put 5 ключ 値".encode(), b"put 5 a\xc2\xa0b \xe2\x80\xa8 c"]
+@tiers.parametrize(
+    "line", ci=[b"put 5 \xff\xfe\xc3 v\xe9"], search=["put 5 ключ 値".encode(), b"put 5 a\xc2\xa0b \xe2\x80\xa8 c"]
 )
 def test_type_any_bytes(tmp_path: Path, line: bytes, term: str) -> None:
     out = tmp_path / "out"
@@ -341,7 +342,7 @@ def test_history_follows_xdg(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("obstacle", ["no folder", "a folder", "a pipe"])
+@tiers.parametrize("obstacle", ci=["no folder", "a pipe"], search=["a folder"])
 def test_unwritable_history(tmp_path: Path, obstacle: str) -> None:
     folder = tmp_path / "state"
     if obstacle == "no folder":

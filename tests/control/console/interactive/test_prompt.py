@@ -3,9 +3,11 @@
 import os
 import re
 import signal
+from itertools import product
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.errors import not_running
 from support.terminal import (
     CTRL_C,
@@ -15,6 +17,7 @@ from support.terminal import (
     XTERM,
     Terminal,
     both_terminals,
+    either_terminal,
     freeze,
     paste,
     start_cluster,
@@ -25,7 +28,7 @@ from base.rpc import interrupts
 from control.console.interactive import prompt
 from control.console.runners.command_runner import CommandRunner
 from control.settings import Arguments
-from scripts.dev.driver import ROOT, command, processes, wait_until
+from scripts.dev.driver import ROOT, command, processes
 
 
 @pytest.mark.long
@@ -41,7 +44,7 @@ def test_commands_and_answers(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@both_terminals
+@either_terminal
 def test_errors_have_no_line_number(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         for line, expected in (
@@ -61,7 +64,7 @@ def test_errors_have_no_line_number(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@both_terminals
+@either_terminal
 def test_copied_lines(tmp_path: Path, term: str) -> None:
     """A copied prompt and any letter case are accepted. Control characters in values are escaped."""
     with Terminal(tmp_path, term=term) as terminal:
@@ -74,7 +77,7 @@ def test_copied_lines(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@both_terminals
+@either_terminal
 def test_typo_suggestions(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         assert terminal.do("stablize") == ["error: unknown command: stablize; did you mean stabilize?"]
@@ -87,21 +90,16 @@ def test_typo_suggestions(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("ending", "term"), [("quit\r", XTERM), (" exit \r", DUMB), (CTRL_D, XTERM), (CTRL_D, DUMB)])
+@tiers.parametrize(
+    ("ending", "term"), ci=[("quit\r", DUMB), (CTRL_D, XTERM)], search=[(" exit \r", XTERM), (CTRL_D, DUMB)]
+)
 def test_exit_commands(tmp_path: Path, ending: str, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         start_cluster(terminal)
         assert terminal.end(ending) == 0
 
 
-@pytest.mark.long
-def test_gossip(tmp_path: Path) -> None:
-    with Terminal(tmp_path, "--gossip-interval", "0.01") as terminal:
-        start_cluster(terminal)
-        wait_until(lambda: terminal.do("printStore 1") == ["k:some value"], "gossip")
-
-
-@both_terminals
+@either_terminal
 @pytest.mark.long
 def test_narrow_terminal(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0", term=term) as terminal:
@@ -121,8 +119,7 @@ NARROW = (0, 1, 2, 5)
 
 
 @pytest.mark.long
-@both_terminals
-@pytest.mark.parametrize("columns", NARROW)
+@tiers.parametrize(("columns", "term"), ci=[(0, DUMB), (1, XTERM)], search=product(NARROW, [XTERM, DUMB]))
 def test_tiny_terminal(tmp_path: Path, term: str, columns: int) -> None:
     """A terminal without a size reports 0 columns. The screen is unreadable, so only the streams are checked."""
     out, errors = tmp_path / "out", tmp_path / "errors"
@@ -138,7 +135,7 @@ def test_tiny_terminal(tmp_path: Path, term: str, columns: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("columns", [0, 1, 9])
+@tiers.parametrize("columns", ci=[0], search=[1, 9])
 def test_progress_on_tiny_terminal(tmp_path: Path, columns: int) -> None:
     """The slow link makes the script last for 2 s, so the bar is due."""
     script, start = tmp_path / "script", "joinServer 0\njoinClient 5 0\nshapeConnection 5 0 50ms\n"
@@ -149,9 +146,10 @@ def test_progress_on_tiny_terminal(tmp_path: Path, columns: int) -> None:
     assert (tmp_path / "out").read_bytes() == b"k:v\n" * 10
 
 
-@both_terminals
-@pytest.mark.parametrize("columns", ["0", "1", "-7", "many"])
 @pytest.mark.long
+@tiers.parametrize(
+    ("columns", "term"), ci=[("0", XTERM), ("many", DUMB)], search=product(["0", "1", "-7", "many"], [XTERM, DUMB])
+)
 def test_odd_columns_variable(tmp_path: Path, term: str, columns: str) -> None:
     with Terminal(tmp_path, term=term, environment={"COLUMNS": columns, "LINES": columns}) as terminal:
         start_cluster(terminal)
@@ -159,8 +157,8 @@ def test_odd_columns_variable(tmp_path: Path, term: str, columns: str) -> None:
         assert terminal.do("get 5 k") == ["k:some value"]
 
 
-@pytest.mark.parametrize("term", ["", "vt52", "xterm-mono", "no such terminal", "linux"])
 @pytest.mark.long
+@tiers.parametrize("term", ci=["", "no such terminal"], search=["vt52", "xterm-mono", "linux"])
 def test_unusual_term_names(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         start_cluster(terminal)
@@ -292,9 +290,9 @@ def test_redirected_stderr(tmp_path: Path, term: str) -> None:
     assert errors.read_text() == "error: unknown command: nonsense\n"
 
 
-@pytest.mark.long
 @both_terminals
-@pytest.mark.parametrize("comments", [0, 20], ids=["short", "several reads"])
+@pytest.mark.long
+@tiers.parametrize("comments", ci=[20], search=[0], ids=["several reads", "short"])
 def test_ctrl_d_before_first_prompt(tmp_path: Path, term: str, comments: int) -> None:
     """A shell holds the master back until the whole input is in the terminal's buffer."""
     gate = ["sh", "-c", 'read line && exec "$@"', "sh", *command()]

@@ -3,6 +3,7 @@
 import sys
 
 import pytest
+from support import tiers
 from support.terminal import Terminal
 
 from scripts.dev.driver import ROOT, wait_until
@@ -46,7 +47,7 @@ def await_gossip(terminal):
     wait_until(lambda: terminal.do("printStore 1") == ["k:v"], "gossip")
 
 
-@pytest.mark.parametrize("servers_exist", [False, True])
+@tiers.parametrize("servers_exist", ci=[True], search=[False])
 def test_script_sees_no_gossip(tmp_path, servers_exist):
     lines = [*(() if servers_exist else JOINS), "put 5 k v", *["get 6 k"] * 200]
     (tmp_path / "script").write_text("\n".join(lines))

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.terminal import CTRL_C, DUMB, PROMPT, XTERM, Terminal, both_terminals, freeze, paste, start_cluster
 
 from scripts.dev.driver import LIMIT_SECONDS, processes, run, run_directory, state, wait_until
@@ -29,15 +30,10 @@ def test_ctrl_c_discards_line(tmp_path: Path, term: str) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("line", "term"),
-    [
-        ("get 5 k", XTERM),
-        ("put 5 k w", DUMB),
-        ("printStore 0", DUMB),
-        ("stabilize", XTERM),
-        ("breakConnection 0 1", XTERM),
-    ],
+    ci=[("get 5 k", XTERM), ("put 5 k w", DUMB)],
+    search=[("printStore 0", DUMB), ("stabilize", XTERM), ("breakConnection 0 1", XTERM)],
 )
 def test_ctrl_c_stops_waiting(tmp_path: Path, line: str, term: str) -> None:
     """The timeout is a day, except in stabilize. The cluster stays usable, and the frozen server can be killed."""
@@ -153,7 +149,7 @@ def test_ctrl_c_during_reset_discards_lines(tmp_path: Path, send) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
+@tiers.parametrize("signum", ci=[signal.SIGTERM], search=[signal.SIGHUP], ids=str)
 def test_signal_while_reset_stops_the_cluster(tmp_path: Path, signum: signal.Signals) -> None:
     """The reset waits for a frozen server. It must finish with that one, and leave no new cluster."""
     with Terminal(tmp_path) as terminal:
@@ -184,8 +180,12 @@ def test_signal_while_reset_opens_the_history(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@both_terminals
-@pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
+@tiers.parametrize(
+    ("signum", "term"),
+    ci=[(signal.SIGTERM, XTERM), (signal.SIGHUP, DUMB)],
+    search=[(signal.SIGTERM, DUMB), (signal.SIGHUP, XTERM)],
+    ids=str,
+)
 def test_signal_while_editing(tmp_path: Path, signum: signal.Signals, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         start_cluster(terminal)

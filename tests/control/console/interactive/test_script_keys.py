@@ -4,9 +4,11 @@ import os
 import re
 import signal
 from collections.abc import Iterator
+from itertools import product
 from pathlib import Path
 
 import pytest
+from support import tiers
 from support.terminal import CTRL_C, CTRL_D, DUMB, XTERM, Terminal, both_terminals, freeze, paste, start_cluster
 
 pytestmark = pytest.mark.long
@@ -17,7 +19,11 @@ SEQUENCES = "\x1b[A\x1bOB\x1b[1;3D\x1b[99~\x1bOx\x1b[[A"
 PAUSED, RESET = "paused", "(the cluster has been reset)"
 RAN, KEPT = "script:ERR_KEY", "k:some value"
 
-every_timing = pytest.mark.parametrize("when", ["in time", "during a command", "pasted"])
+every_timing = tiers.parametrize(
+    ("when", "term"),
+    ci=[("in time", DUMB), ("during a command", XTERM), ("pasted", DUMB)],
+    search=product(["in time", "during a command", "pasted"], [XTERM, DUMB]),
+)
 
 
 @pytest.fixture
@@ -51,14 +57,12 @@ def results(terminal: Terminal, keys: str = "exit\r") -> list[str]:
     return re.findall(rf"\w+:(?:ERR_KEY|some value)|error: .*|{re.escape(RESET)}|{PAUSED}", "\n".join(terminal.lines))
 
 
-@both_terminals
 @every_timing
 def test_lines_after_a_script_that_was_not_started_are_ordinary(terminal: Terminal, when: str) -> None:
     type_after(terminal, "run ~/joins\r", f"\r\n\rkillServer 1\r{GET}printStore 1\rjoinServer 2\r", when)
     assert results(terminal) == [PAUSED, KEPT, "error: printStore: server 1 is not running"]
 
 
-@both_terminals
 @every_timing
 def test_escape_before_a_command_pauses_step(terminal: Terminal, when: str) -> None:
     type_after(terminal, STEP, f"xy{SEQUENCES}\r{ESCAPE}{GET}", when)

@@ -8,7 +8,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from support.terminal import CTRL_C, DUMB, XTERM, Terminal, both_terminals, freeze, start_cluster
+from support import tiers
+from support.terminal import CTRL_C, DUMB, XTERM, Terminal, either_terminal, freeze, start_cluster
 
 from base.system.process_table import threads
 from scripts.dev.driver import ROOT, wait_until
@@ -68,13 +69,10 @@ def indicator_thread(terminal: Terminal) -> int:
     return thread
 
 
-@pytest.mark.parametrize(
+@tiers.parametrize(
     ("frozen", "line", "answers", "term"),
-    [
-        ("spawner", "joinClient 6 0", [], XTERM),
-        ("server 0", "get 5 k", ["k:some value"], XTERM),
-        ("server 0", "printStore 0", ["k:some value"], DUMB),
-    ],
+    ci=[("server 0", "get 5 k", ["k:some value"], XTERM)],
+    search=[("spawner", "joinClient 6 0", [], XTERM), ("server 0", "printStore 0", ["k:some value"], DUMB)],
 )
 @pytest.mark.parametrize("keys", ["run ~/script\r", "step ~/script\r\r"], ids=["run", "step"])
 def test_command_finishes(tmp_path: Path, frozen: str, line: str, answers: list[str], term: str, keys: str) -> None:
@@ -95,7 +93,7 @@ def test_server_still_times_out(tmp_path: Path) -> None:
         assert "server 0 made no progress for 2 s" in printed(terminal)[0]
 
 
-@both_terminals
+@either_terminal
 def test_one_ctrl_c_gives_up_after_the_grace_period(tmp_path: Path, term: str) -> None:
     with cluster(tmp_path, term=term, grace_ends=True) as terminal:
         pid = freeze(terminal, "server 0")

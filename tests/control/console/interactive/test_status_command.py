@@ -6,7 +6,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from support.terminal import Terminal, both_terminals, freeze, start_cluster, status_rows
+from support.terminal import Terminal, either_terminal, freeze, start_cluster, status_rows
 
 from scripts.dev.driver import processes, state, wait_until
 
@@ -30,7 +30,7 @@ def test_outdated_reachability(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@both_terminals
+@either_terminal
 def test_missing_writes(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0", term=term) as terminal:
         assert terminal.do("status")[0].startswith("nothing has been started yet; joinServer 0 starts a server")

@@ -14,6 +14,7 @@ from typing import Any, get_args
 
 import jsonschema
 import pytest
+from support import tiers
 from support.batches import PADDING, run_batched
 from support.errors import died, not_running, timed_out
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
@@ -145,7 +146,7 @@ def every_request() -> Iterator[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("interval", ["0", "3600"])
+@tiers.parametrize("interval", ci=["3600"], search=["0"])
 def test_every_request_gets_one_reply(interval: str) -> None:
     """A comment follows each request, so a reply too many or too few shifts all later ones."""
     requests = ["joinServer 1", "joinClient 5 1", "repeatPull 0 1", *every_request(), "{", "\x00"]
@@ -287,7 +288,7 @@ LESSONS = sorted(set((ROOT / "examples").glob("*.txt")) - {ROOT / "examples" / "
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("lesson", LESSONS, ids=lambda path: path.stem)
+@tiers.parametrize("lesson", ci=LESSONS[1::5], search=LESSONS, ids=lambda path: path.stem)
 def test_why_matches_report_in_lessons(lesson: Path, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
     result = run("", "--json", "--gossip-interval", "0", "--trace", str(trace), str(lesson))
@@ -298,7 +299,7 @@ def test_why_matches_report_in_lessons(lesson: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
+@tiers.parametrize("seed", ci=[0], search=range(3))
 def test_matches_plain_output(seed: int) -> None:
     lines = [b""] * len(PADDING) + [line.rstrip(b"\r\n") for line in random_script(Random(seed), 120)]
     script = b"\n".join(lines)

@@ -49,7 +49,7 @@ ERRORS = ["error: line 3: unknown command: nonsense", f"error: line {2 * COUNT +
 ANSWER = f"key7:value {COUNT - 3}"
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_bar_is_erased_at_end(tmp_path: Path, script: Path) -> None:
     with Terminal(tmp_path, stdin=script) as terminal:
         assert watch(terminal)
@@ -109,13 +109,9 @@ def test_no_bar(tmp_path: Path, script: Path, rest: str) -> None:
         assert ANSWER in terminal.lines
 
 
-@pytest.mark.parametrize(
-    "variables",
-    [{"TQDM_DISABLE": "1"}, {"TQDM_GUI": "1", "TQDM_ASCII": "1", "TQDM_MININTERVAL": "often", "TQDM_TOTAL": "all"}],
-    ids=" ".join,
-)
 @pytest.mark.long
-def test_tqdm_variables_are_ignored(variables: dict[str, str], tmp_path: Path, script: Path) -> None:
+def test_tqdm_variables_are_ignored(tmp_path: Path, script: Path) -> None:
+    variables = {"TQDM_DISABLE": "1", "TQDM_GUI": "1", "TQDM_ASCII": "1", "TQDM_MININTERVAL": "?", "TQDM_TOTAL": "all"}
     with Terminal(tmp_path, stdin=script, environment=variables) as terminal:
         terminal.until(lambda: BAR_TEXT in terminal.line, "the line")
         watch(terminal)
@@ -123,7 +119,7 @@ def test_tqdm_variables_are_ignored(variables: dict[str, str], tmp_path: Path, s
         assert [line for line in terminal.lines if line] == [*ERRORS, ANSWER]
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_no_bar_in_pipe(script: Path) -> None:
     result = run(script.read_bytes())
     assert (result.stdout, result.errors) == (f"{ANSWER}\n".encode(), ERRORS)
