@@ -25,7 +25,7 @@ SCRIPTS = TRANSCRIPTS + COMMAND_FILES
 FEW = first_of_each_family(SCRIPTS)
 
 FAMILIES = ("batches", "disk", "frozen")
-"""The families that need most of a host's agent. test_runs.py has an ordinary script."""
+"""The families for CI. test_runs.py has an ordinary script with a revival."""
 
 NUMBERS = count(1)
 
