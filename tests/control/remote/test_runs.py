@@ -5,17 +5,13 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.hosts import parametrize_backends
+from support.hosts import both_backends
 
 from base.diagnostics import tracing
 from scripts.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
 from scripts.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
 
-pytestmark = pytest.mark.long
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    parametrize_backends(metafunc)
+pytestmark = [pytest.mark.long, both_backends("cluster", ci=["ssh"])]
 
 
 def hosts_of(master: LabMasterProcess) -> dict[str, str]:
@@ -56,6 +52,7 @@ def test_failed_joins_take_no_turn(cluster: LabCluster) -> None:
         assert kinds == ["agent"] * 3 + ["client"] + ["server"] * 3 + ["spawner"] + ["watchdog"] * 3
 
 
+@pytest.mark.search
 def test_run_ends_with_failed_joins(cluster: LabCluster) -> None:
     result = run_on(cluster, "joinServer 0\njoinClient 5 1\njoinClient 6 1\njoinClient 7 1\n")
     assert (result.stdout, len(result.errors), result.status) == (b"", 3, 1)
@@ -92,6 +89,7 @@ def test_hosts_in_python(cluster: LabCluster) -> None:
     assert done.stdout == "{0: 'alpha', 1: 'beta', 5: 'gamma'} [[0, 1]]\n"
 
 
+@pytest.mark.search
 def test_tour(cluster: LabCluster) -> None:
     script = (ROOT / "examples" / "tour.txt").read_bytes()
     assert run_on(cluster, script) == run(script)
