@@ -124,8 +124,8 @@ MUTANTS = [
     Mutant(
         "a violation is stated as a fact although an omission explains it",
         "tools/grading/judging/output_faults.py",
-        "if witness and not repairs:",
-        "if witness:",
+        "if not repairs and (witness",
+        "if (witness",
         fails(
             "tools/grading/judging/test_output_faults.py::test_both_possibilities_are_named[omitted]",
             "assert (tie.kind,",

@@ -188,6 +188,24 @@ class GetAddsKey(Store):
         return [f"{key}:ERR_KEY"] if answer == [f"{key}:"] else answer
 
 
+class GetAddsError(Store):
+    breaks = ("Validity",)
+    cause = "add the key to the store"
+
+    def get(self, client, key):
+        self.neighbours(client)[0].setdefault(key, (0, "ERR_KEY"))
+        return super().get(client, key)
+
+
+class AnswersAlike(Store):
+    """A stub, as a student writes it first."""
+
+    breaks = "Validity", *_BY_LOST_WRITES
+
+    def get(self, client, key):
+        return ["x:v1"]
+
+
 class CutsValues(Store):
     breaks = ("Validity",)
 
@@ -201,6 +219,11 @@ class CutsValues(Store):
 class SilentErrors(Store):
     def show(self, name, words, answer):
         super().show(name, words, [text for text in answer if ":ERR_" not in text])
+
+
+class SpacesInStore(Store):
+    def show(self, name, words, answer):
+        super().show(name, words, [text.replace(":", " ") for text in answer] if name == "printStore" else answer)
 
 
 class RepeatsEndOfStore(Store):
@@ -221,6 +244,11 @@ class StabilizePrintsStore(Store):
 class LogsBreaks(Store):
     def show(self, name, words, answer):
         super().show(name, words, ["link is down"] if name == "breakConnection" else answer)
+
+
+class LogsKills(Store):
+    def show(self, name, words, answer):
+        super().show(name, words, ["server is down"] if name == "killServer" else answer)
 
 
 class LosesFirstAnswer(Store):

@@ -31,10 +31,11 @@ _INSIDE = re.compile(
 class Run:
     """What a program did on a script. Lines are numbered as in the script's file, and 0 is the exit."""
 
-    def __init__(self, bugs: str, script: Path) -> None:
-        self.path = script
+    def __init__(self, bugs: str, script: Path, stop: int = 0) -> None:
+        """With a *stop*, the script ends before that line."""
+        self.bugs, self.path = bugs, script
         lines = enumerate(script.read_text("utf-8").splitlines(), 1)
-        self.script = {line: text for line, text in lines if text and not text.startswith("#")}
+        self.script = {line: text for line, text in lines if text[:1] not in "#" and not 0 < stop <= line}
         numbers = [0, *self.script]
         self.store = store = combine(bugs)(lambda _: None)
         self.status, self.culprit = 0, None
@@ -63,6 +64,15 @@ class Run:
         """The run of a correct program on the same script."""
         return Run("Store", self.path)
 
+    @cached_property
+    def before_crash(self) -> Run:
+        """The run on the script up to the line that crashes. It has the output that the crash may have lost."""
+        return Run(self.bugs, self.path, self.culprit) if self.culprit else self
+
+    @property
+    def first_fault(self) -> int:
+        return min(self.before_crash.faulty or self.faulty)
+
     @property
     def faulty(self) -> set[int]:
         """The lines that feedback may blame."""
@@ -87,7 +97,9 @@ class Run:
 def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
     """Describe each statement that isn't true of the run."""
     for statement in dict.fromkeys(filter(lambda one: isinstance(one, str), statements)):
-        yield from _false_claims(run, statement)
+        rerun = re.search(f"{_RERUN}(?!crashed)|{_SHORTER_RUN}", statement)
+        is_before_crash = rerun and int(rerun[1] or rerun[2]) in run.before_crash.script
+        yield from _false_claims(run.before_crash if is_before_crash else run, statement)
         if inside := _INSIDE.search(re.sub(r"\b(?:Do|Does|Is|Are) [^.?]*\?", "", statement)):
             yield f"claim about the inside: {inside[0]} in {statement}"
     for statement in statements:
@@ -102,11 +114,15 @@ def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
                 yield f"the closest match for line {line}, {answer}, is not in the output"
 
 
-def blamed_lines(statements: list[Statement]) -> set[int]:
-    """Return the script lines that are named as a fault, without alternatives."""
-    lines = {one.line for one in statements if isinstance(one, Quote) and one.is_blamed}
-    text = " ".join(one for one in statements if isinstance(one, str))
-    return lines | {int(line) for line in re.findall(_RERUN, text)}
+def blamed_lines(statements: list[Statement]) -> list[int]:
+    """Return the script lines that are named as a fault, without alternatives, in the order of the feedback."""
+    lines = []
+    for one in statements:
+        if isinstance(one, Quote) and one.is_blamed:
+            lines.append(one.line)
+        elif isinstance(one, str):
+            lines += (int(added or wrong) for added, wrong in re.findall(f"{_RERUN}|{_SHORTER_RUN}", one))
+    return lines
 
 
 def _is_same(quoted: str, text: str | None) -> bool:
@@ -144,6 +160,11 @@ def _also_printed(run: Run, line: int, quotes: str) -> bool:
     return is_faulty and _are_same(quoted, run.printed[line][: len(quoted)])
 
 
+def _printed_in_shorter_run(run: Run, line: int, quotes: str) -> bool:
+    quoted = re.findall(r"'(.*?)'", quotes)
+    return _are_same(quoted, run.printed[line][: len(quoted) if "more line" in quotes else None])
+
+
 def _lists_the_fault(run: Run, alternatives: str) -> bool:
     """Check a list of faults, of which one is said to be the only one."""
     lines = {int(line) for line in re.findall(r"answer to line (\d+)", alternatives)}
@@ -164,7 +185,7 @@ def _got(run: Run, client: object, key: object, value: object, line: int) -> boo
 
 def _showed(run: Run, line: int, key: object, value: object, server: object) -> bool:
     shown = run.value(line, str(key))
-    is_quoted = shown is None if value is None else _is_same(str(value), shown)
+    is_quoted = shown is None if value is None else _is_same(str(value).strip("'"), shown)
     return run.script[line] == f"printStore {server}" and is_quoted
 
 
@@ -241,12 +262,13 @@ def _diagram_shows(run: Run, line: int, label: object) -> bool:
 
 
 _RERUN = r"With line (\d+) \([^)]*\) added as the last command, it "
+_SHORTER_RUN = r"(?:There, l|L)ine (\d+) \([^)]*\) printed "
 _NUMBERS = r"(\d+(?:(?:, | and | or line )\d+)*)"
 _LINKS = rf"client (\d+) (?:was connected only to|could reach only) servers? {_NUMBERS} \(lines? {_NUMBERS}\)"
 
 _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     # Citations
-    (r"(?<!utput )line (\d+) \((?!'|with the)([^)]*)\)", lambda run, line, text: _is_same(text, run.script.get(line))),
+    (r"(?<!utput )[Ll]ine (\d+) \((?!'|with the)([^)]*)\)", lambda run, n, text: _is_same(text, run.script.get(n))),
     (r"[Oo]utput line (\d+) \('(.*?)'\)", lambda run, number, text: _is_same(text, run.stdout[number - 1])),
     (
         r"[Cc]lient (\d+) wrote (\S+) = (\S+) in line (\d+)",
@@ -281,6 +303,7 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     (_RERUN + "crashed", lambda run, line: line == run.culprit),
     (_RERUN + "printed nothing more", lambda run, line: line in run.short and not run.printed[line]),
     (_RERUN + r"also printed (.*?)\.(?: [A-Z]|$)", _also_printed),
+    (_SHORTER_RUN + r"(nothing|'.*?)\.(?: [A-Z]|$)", _printed_in_shorter_run),
     # The format
     (r"Wrong output format", lambda run: run.misprinted or "Validity" in run.store.breaks),
     (r"All answers are correct", lambda run: not run.wrong | run.short),
@@ -304,7 +327,8 @@ _CLAIMS: list[tuple[str, Callable[..., object]]] = [
     ),
     (rf"answers to lines {_NUMBERS} can't \w+ be right", _has_wrong),
     (rf"if the answers? to lines? {_NUMBERS} (?:is|are) right|lines? {_NUMBERS} impl", lambda *_: True),
-    (rf"If the answer to line {_NUMBERS} is ignored, the whole output is correct", lambda run, _: not run.misprinted),
+    (r"With (\S+) in line (\d+), this contradiction", lambda run, answer, line: answer not in run.printed[line]),
+    (r"Without (\S+) in line (\d+), this contradiction", lambda run, key, line: run.value(line, str(key))),
     (r"After the earlier answers, (.*?) would have been right in line (\d+)", _would_be_right),
     # Answers
     (r"[Cc]lient (\d+) read (\S+) = (\S+) in line (\d+)", _got),

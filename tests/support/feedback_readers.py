@@ -116,6 +116,8 @@ def _read_diagram(figure: Element) -> Iterator[Statement]:
             line = int(number[1])
         elif store := re.fullmatch(r"✗ printStore \d+|(?:✗ )?printStore \d+: (.*)", text):
             yield Quote(line, store[1].split(", ") if store[1] else [])
+        elif re.fullmatch(r"✗ get \d+ \S+", text):
+            yield f"line {line} ({text.removeprefix('✗ ')})"
         elif get := re.fullmatch(r"(?:get \S+ → |✗ )(.*?)(, not .*)?", text):
             yield f"line {line} shows {get[1]}"
 

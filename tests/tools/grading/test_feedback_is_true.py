@@ -23,6 +23,7 @@ from support.faulty_programs import TRACEBACK
 from support.feedback_oracle import GUARANTEE, Run, blamed_lines, false_statements
 from support.feedback_readers import (
     Feedback,
+    Statement,
     read_gradescope,
     read_json,
     read_page,
@@ -43,7 +44,7 @@ from tools.grading.judging.suite import read_suite
 from tools.grading.random_scripts import random_scripts
 from tools.grading.results import reporters
 from tools.grading.results.explain import explain
-from tools.grading.results.feedback import render_pages
+from tools.grading.results.feedback import _document, _submission, render_pages
 from tools.grading.results.scoring import SubmissionResult, result_of
 from tools.grading.running.program import Limits, RunResult
 
@@ -119,7 +120,11 @@ def faults_of(bugs: str, scripts: Path, media: Mapping[str, Feedback]) -> Iterat
         for name, statements in feedback.items():
             run = Run(bugs, scripts / f"{name.removesuffix('.txt')}.txt")
             faults = [*false_statements(run, statements)]
-            if run.store.is_ordinary and name == next(iter(feedback)) and not blamed_lines(statements) & run.faulty:
+            if (
+                run.store.is_ordinary
+                and name == next(iter(feedback))
+                and run.faulty.isdisjoint(blamed_lines(statements))
+            ):
                 faults.append("no faulty line is named")
             yield from (f"{bugs}, {name}, {medium}: {fault[:300]}" for fault in dict.fromkeys(faults))
 
@@ -134,6 +139,19 @@ def graded(suite: Path, programs: list[Path]) -> Media:
     media = read_media(done.stdout, results.read_text("utf-8"), texts)
     assert len(media) == len(programs)
     return media
+
+
+def searched(suite: Path, program: Path, *options: str) -> str:
+    """Run `test`, which must find a failure, and return its stdout."""
+    argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests", suite, "--python", sys.executable, "--scripts=0"]
+    done = forking.run([*argv, *options], cwd=program, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS)
+    assert done.returncode == 1, done
+    return done.stdout
+
+
+def saved_page(script: Path) -> list[Statement]:
+    (statements,) = read_page(script.with_suffix(".html").read_text("utf-8")).values()
+    return statements
 
 
 def read_media(text: str, results: str, pages: Mapping[str, str]) -> Media:
@@ -213,7 +231,8 @@ PAIRS = [
 
 @pytest.mark.parametrize("check", CHECKS)
 @pytest.mark.parametrize(
-    ("one", "other", "script"), [*PAIRS, ("GetAddsKey", "GetAddsKey", MOVE + "get 5 y, printStore 1")]
+    ("one", "other", "script"),
+    [*PAIRS, *((bug, bug, MOVE + "get 5 y, printStore 1") for bug in ("GetAddsKey", "GetAddsError"))],
 )
 def test_one_output_of_two_bugs(tmp_path: Path, one: str, other: str, script: str, check: str) -> None:
     """The feedback is true of both programs, and asks about both causes."""
@@ -226,6 +245,79 @@ def test_one_output_of_two_bugs(tmp_path: Path, one: str, other: str, script: st
         statements = read_terminal(text_of([result_in_process(bugs, read_suite(suite).cases)]))[bugs]["t"]
         assert_none(false_statements(run, statements))
         assert re.search(rf"{run.store.cause}[^.]*\?", str(statements)), statements
+
+
+CLUSTER = "joinServer 0, joinServer 1, joinServer 2, joinClient 5 0, joinClient 6 2, put 5 z c" + ", get 5 z" * 4
+WRONG_ANSWERS = {
+    "OneHop": "put 5 x a, stabilize, breakConnection 0 2, put 5 x b, stabilize, get 6 x",
+    "StaleReads": "joinClient 7 0, put 7 x a, stabilize, put 7 x b, createConnection 7 2, breakConnection 7 0, get 7 x",
+    "IgnoresPartitions": "joinServer 4, "
+    + "".join(f"breakConnection 4 {server}, " for server in range(3))
+    + "put 5 z d, get 5 z, stabilize, printStore 4, get 5 z",
+}
+OTHER_FAULTS = {
+    "SilentErrors": "get 5 y",
+    "SpacesInStore": "printStore 0",
+    "RepeatsEndOfStore": "printStore 0, get 5 end",
+    "SegfaultsOnKill": "joinServer 3, killServer 3",
+    "SegfaultsOnKill+BuffersOutput": "joinServer 3, killServer 3",
+}
+"""Both have bugs, with the commands after `CLUSTER` that show them."""
+
+TWO_BUGS = [
+    pytest.param(f"{wrong}+{other}", ", ".join([CLUSTER, *parts, "get 5 z"]), id=name)
+    for wrong, other in product(WRONG_ANSWERS, OTHER_FAULTS)
+    for name, parts in (
+        (f"{wrong}, then {other}", (WRONG_ANSWERS[wrong], OTHER_FAULTS[other])),
+        (f"{other}, then {wrong}", (OTHER_FAULTS[other], WRONG_ANSWERS[wrong])),
+    )
+]
+STUB = "AnswersAlike", "joinServer 0, joinClient 5 0, get 5 x, put 5 x v1, get 5 x, get 5 y"
+
+
+def suite_of(folder: Path, script: str, check: str) -> Path:
+    return hand_in(folder / "suite", {"t.txt": f'#: check = "{check}"\n' + script.replace(", ", "\n")})
+
+
+def assert_first_fault_leads(bugs: str, script: Path, media: Mapping[str, list[Statement]]) -> None:
+    run = Run(bugs, script)
+    for medium, statements in media.items():
+        assert_none(false_statements(run, statements))
+        blamed = blamed_lines(statements)
+        assert run.first_fault in (blamed if medium == "JSON" else blamed[:1]), (medium, statements)
+
+
+@pytest.mark.parametrize("check", CHECKS)
+@pytest.mark.parametrize(("bugs", "script"), [*TWO_BUGS, pytest.param(*STUB, id="stub")])
+def test_first_of_two_bugs_leads(tmp_path: Path, bugs: str, script: str, check: str) -> None:
+    """The terminal's text is also that of Gradescope. The page gets no diagram, which would take a process."""
+    suite = suite_of(tmp_path, script, check)
+    cases = read_suite(suite).cases
+    result = result_in_process(bugs, cases)
+    page = _document("", _submission(result, lambda _: None))
+    media = read_media(text_of([result]), reporters.render("json", "-", [result], cases, [], ""), {bugs: page})
+    assert_first_fault_leads(bugs, suite / "t.txt", {medium: tests["t"] for medium, tests in media[bugs].items()})
+
+
+@pytest.mark.long
+def test_first_of_two_bugs_leads_on_gradescope(public_folder: Path) -> None:
+    bugs, script = STUB
+    suite = suite_of(public_folder, script, "guarantees")
+    feedback = read_gradescope(gradescope(suite, write_program(public_folder, bugs)))
+    assert_first_fault_leads(bugs, suite / "t.txt", {"Gradescope": feedback["t"]})
+
+
+@pytest.mark.long
+def test_search_reports_and_shrinks_the_first_of_two_bugs(tmp_path: Path) -> None:
+    bugs = "OneHop+LogsKills"
+    script = f"{CLUSTER}, {WRONG_ANSWERS['OneHop']}, killServer 1"
+    program = write_program(tmp_path, bugs)
+    text = searched(suite_of(tmp_path, script, "guarantees"), program, "--shrink-time=0")
+    saved, terminal = program / "failures", read_search(text)
+    for name in ("t.txt", "eventual-consistency.txt"):
+        media = {"terminal": terminal[name], "page": saved_page(saved / name)}
+        assert_first_fault_leads(bugs, saved / name, media)
+    assert text.startswith("Eventual Consistency violated in t") and text.endswith("/eventual-consistency.txt\n")
 
 
 @pytest.mark.long
@@ -349,13 +441,8 @@ def test_autograder(bugs: str, check: str, public_folder: Path) -> None:
 def test_search(tmp_path: Path, pytestconfig: pytest.Config, bugs: str, options: list[str]) -> None:
     suite, program = write_suite(tmp_path, ["14", "19"], "guarantees"), write_program(tmp_path, bugs)
     shrink_seconds = 600 if pytestconfig.getoption("search") else 0
-    argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests", suite, "--python", sys.executable, *options]
-    argv += ["--scripts=0", f"--shrink-time={shrink_seconds}"]
-    done = forking.run(argv, cwd=program, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=False)
-    assert done.returncode == 1, done
-    terminal, saved = read_search(done.stdout), program / "failures"
+    terminal = read_search(searched(suite, program, *options, f"--shrink-time={shrink_seconds}"))
+    saved = program / "failures"
     assert terminal.keys() == {path.name for path in saved.glob("*.txt")}
-    pages = {}
-    for name in terminal:
-        (pages[name],) = read_page((saved / name).with_suffix(".html").read_text("utf-8")).values()
+    pages = {name: saved_page(saved / name) for name in terminal}
     assert_none(faults_of(bugs, saved, {"page": pages, "terminal": terminal}))

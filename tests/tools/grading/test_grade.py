@@ -334,4 +334,4 @@ def test_commands_in_manual(tmp_path: Path) -> None:
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
-    assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()
+    assert "0.86 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()

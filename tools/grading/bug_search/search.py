@@ -31,6 +31,7 @@ from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import candidate_patterns, resemble_answers
 from tools.grading.judging.settings import CaseSettings
 from tools.grading.judging.suite import make_case
+from tools.grading.judging.witness import witness_lines
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10
@@ -142,32 +143,46 @@ class BugSearch:
         new = [Finding(kind, trial) for kind in trial.kinds if kind not in self._kinds]
         self._kinds.update(trial.kinds)
         if new or source != "random script":
-            self._add_failure(Finding(trial.kinds[0], trial), source)
+            reported = self._add_failure(Finding(trial.kinds[0], trial), source)
+            if is_first and (source != "trivial script" or _FATAL.isdisjoint(trial.kinds)):
+                self._shrink(self._failing_start(reported, trial) or new.pop(0), is_first=True)
         else:  # Hundreds of them can fail.
             self._report.failures[source] += 1
-        if is_first and (source != "trivial script" or _FATAL.isdisjoint(trial.kinds)):
-            self._shrink(new.pop(0), is_first=True)
         self._to_shrink += new
 
-    def _add_failure(self, finding: Finding, source: Source) -> None:
+    def _failing_start(self, reported: Finding, original: Trial) -> Finding | None:
+        """If only reruns have shown the reported violation, return the start of the script that has it."""
+        if reported.kind in _FATAL or reported.kind is Kind.UNCLEAR or reported.kind in original.kinds:
+            return None
+        case = reported.trial.case
+        last = max(witness_lines(case, reported.violation))
+        start = _case_of(case.name, tuple(one for line, one in case.commands.items() if line <= last), case.settings)
+        finding = self._fails_repeatedly(start, reported.kind) if start else None
+        if finding:
+            self._kinds.add(finding.kind)
+        return finding
+
+    def _add_failure(self, finding: Finding, source: Source) -> Finding:
         report = partial(self._report.add_failure, source=source)
-        self._explain(finding if source == "script" else self._with_header(finding), report)
+        return self._explain(finding if source == "script" else self._with_header(finding), report)
 
     def _with_header(self, finding: Finding) -> Finding:
         return with_header(finding, self._tests, self._settings)
 
-    def _explain(self, finding: Finding, report: Callable[[Finding], Finding]) -> None:
-        """Report a finding with what its reruns show, which may be another kind, or after a signal without that."""
+    def _explain(self, finding: Finding, report: Callable[[Finding], Finding]) -> Finding:
+        """Report and return a finding with what its reruns show, which may be another kind. A signal skips them."""
         started = time.monotonic()
         try:
             trial = self._runner.explain(finding.trial, self._rerun_seconds, self._misaligned_script)
-            kind = finding.kind if finding.kind in trial.kinds else trial.kinds[0]
+            has_earlier_fault = trial.kinds[0] not in finding.trial.kinds
+            kind = trial.kinds[0] if has_earlier_fault or finding.kind not in trial.kinds else finding.kind
             finding = finding._replace(trial=trial, kind=kind)
             self._rerun_seconds -= time.monotonic() - started
         finally:
             finding = report(finding)
         if finding.trial.mark.alignment is Alignment.MISALIGNED and not self._misaligned_script:
             self._misaligned_script = finding.path or finding.trial.case.name
+        return finding
 
     def _check_start(self, trial: Trial, is_trivial: bool = False) -> None:
         """Raise CannotRunError if a run failed without any answer, and the script is not the cause.
@@ -234,7 +249,8 @@ class BugSearch:
 
         try:
             if best.kind is not Kind.UNEXPECTED or case.expected_output is None:  # That file fits only its own script.
-                script, last = tuple(case.commands.values()), max([violation.unanswered, *violation.at_fault])
+                script = tuple(case.commands.values())
+                last = max(violation.unanswered, violation.line, *violation.at_fault)
                 prefix = tuple(command for line, command in case.commands.items() if line <= last)
                 try:
                     shrink(prefix if 0 < len(prefix) < len(script) and fails(prefix) else script, fails)

@@ -112,6 +112,11 @@ def describe_ending(result: RunResult, answers_missing: bool) -> list[str]:
     return [*notes, _leftover_note(result.left)] if result.left else notes
 
 
+def describe_status(result: RunResult) -> list[str]:
+    """State the error status of a failed run that doesn't count as a crash. Its wrong output may hide one."""
+    return [f"It exited with status {result.status}."] if result.status else []
+
+
 def _signal_note(number: int) -> str:
     meaning = (signal.strsignal(number) or "unknown").partition(":")[0]  # macOS appends the number
     return f"It was killed by signal {number} ({meaning.lower()})."

@@ -13,8 +13,8 @@ from base.system.display import capital, printable
 from base.system.text import to_text
 from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case, Question
-from tools.grading.judging.findings import NO_VALUE_HINT, argue, hint_for, hint_for_unknown_value
-from tools.grading.judging.format_faults import describe_noise
+from tools.grading.judging.findings import ADDED_KEY_HINT, NO_VALUE_HINT, argue, hint_for, means_no_value
+from tools.grading.judging.format_faults import describe_noise, has_extra_err_key
 from tools.grading.judging.guarantees import ERR_DEP, ERR_KEY, Access, Breach, GuaranteeChecker
 from tools.grading.judging.matching import Matched
 from tools.grading.judging.output import ParsedOutput
@@ -142,7 +142,7 @@ def _character_name(character: str) -> str:
 
 
 def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noise: Sequence[bytes]) -> Iterator[str]:
-    """Describe the first extra answer and the first of the *noise*, and count the others."""
+    """Describe the first extra answer and the first of the *noise*, and count the others. Ask about causes."""
     if matched.extra:
         used = {position for span in matched.spans for position in range(*span)}
         position = next(position for position in range(len(output.answers)) if position not in used)
@@ -150,8 +150,10 @@ def describe_extra_lines(case: Case, output: ParsedOutput, matched: Matched, noi
         yield message + _in_all(len(matched.extra), "extra answers")
         key, line = output.answers[position]
         value = line[len(key) + 1 :]
-        if key and value not in case.values and hint_for_unknown_value(value) == NO_VALUE_HINT:
+        if key and value not in case.values and means_no_value(value):
             yield NO_VALUE_HINT
+    if has_extra_err_key(case, output):
+        yield ADDED_KEY_HINT
     if noise:
         fault = describe_noise(case, output, noise)
         yield from filter(None, [fault.message + _in_all(len(noise), "such lines"), fault.hint])

@@ -21,6 +21,10 @@ NO_VALUE_HINT = (
     "C++? Does a put lose its value?"
 )
 
+ADDED_KEY_HINT = "Does a get of a missing key add the key to the store?"
+
+STABILIZE_HINT = "Does stabilize return too early, or miss a server or a link?"
+
 _NO_VALUE = re.compile(
     rb"(?i)|0|none|null|nil|undefined|nothing|empty|unset|no(such)?(key|value)"
     rb"|(key)?(err.*|notfound|missing|absent|unknown)(key)?"
@@ -29,7 +33,6 @@ _NO_VALUE = re.compile(
 
 _WRONG_SERVER = "Does a command go to the wrong server, as when a client ignores a change of its connections?"
 _LOST_WRITE = "Does a server lose a write, or order two writes wrongly?"
-_SHORT_STABILIZE = "Does stabilize return too early, or miss a server or a link?"
 _WEAK_SESSION = "Does the client skip its check for ERR_DEP, compare versions wrongly, or forget what it has seen?"
 
 _USUAL_CAUSES = {
@@ -38,14 +41,14 @@ _USUAL_CAUSES = {
     Kind.READ_YOUR_WRITES: [_WEAK_SESSION, _LOST_WRITE],
     Kind.MONOTONIC_READS: [_WEAK_SESSION, _LOST_WRITE],
     Kind.MISSING_ERR_DEP: ["Does a missing key always give ERR_KEY?", _WEAK_SESSION],
-    Kind.CONVERGENCE: [_SHORT_STABILIZE, _LOST_WRITE, _WRONG_SERVER],
+    Kind.CONVERGENCE: [STABILIZE_HINT, _LOST_WRITE, _WRONG_SERVER],
     Kind.RETENTION: [_LOST_WRITE, _WRONG_SERVER],
     Kind.DURABILITY: [
         "Is a write saved too late or not at all, or not loaded at a restart?",
         _LOST_WRITE,
         _WRONG_SERVER,
     ],
-    Kind.AVAILABILITY: ["Does the client compare versions wrongly?", _SHORT_STABILIZE, _LOST_WRITE, _WRONG_SERVER],
+    Kind.AVAILABILITY: ["Does the client compare versions wrongly?", STABILIZE_HINT, _LOST_WRITE, _WRONG_SERVER],
 }
 
 
@@ -65,11 +68,14 @@ def describe_breach(case: Case, breach: Breach) -> RunViolation:
     if earlier and breach.kind in (Kind.READ_YOUR_WRITES, Kind.MONOTONIC_READS):
         verb = "read " if earlier.command == "put" else ""
         result = "got ERR_KEY" if read.value == ERR_KEY else f"{verb}the older {printable(read.value)}"
-        text = f"{_describe(earlier)}, then {result} in line {read.line}{_why_newer(breach)}{_other_puts(breach)}"
+        text = f"{describe_access(earlier)}, then {result} in line {read.line}{_why_newer(breach)}{_other_puts(breach)}"
     elif earlier and _is_disagreement(breach):
-        text, contradicts = f"{_describe(earlier)}, and {_describe(read)}, but {argument.text}", earlier.line
+        text, contradicts = (
+            f"{describe_access(earlier)}, and {describe_access(read)}, but {argument.text}",
+            earlier.line,
+        )
     else:
-        text, gist = f"{_describe(read)}, but {argument.text}", f"{capital(_describe(read))}."
+        text, gist = f"{describe_access(read)}, but {argument.text}", f"{capital(describe_access(read))}."
     is_conditional = any(one.supersession for one in (breach, *breach.alternatives))
     return RunViolation(
         breach.kind,
@@ -119,9 +125,14 @@ def hint_for(case: Case, breach: Breach) -> str:
 
 def hint_for_unknown_value(value: bytes) -> str:
     """Ask about the usual causes of a value that no put wrote. Return "" if it may just be decorated."""
-    if _NO_VALUE.fullmatch(re.sub(rb"[^A-Za-z0-9]", b"", value) if value.isascii() else value):
+    if means_no_value(value):
         return NO_VALUE_HINT
     return UNKNOWN_DATA_HINT if value.isalnum() else ""
+
+
+def means_no_value(value: bytes) -> bool:
+    """Check whether programs print this by mistake for a key without a value."""
+    return _NO_VALUE.fullmatch(re.sub(rb"[^A-Za-z0-9]", b"", value) if value.isascii() else value) is not None
 
 
 def _state_rule(case: Case, breach: Breach) -> Argument:
@@ -135,9 +146,9 @@ def _state_rule(case: Case, breach: Breach) -> Argument:
     if other is None:
         return Argument("no earlier put wrote that value to that key", set())
     if breach.kind is Kind.MISSING_ERR_DEP:
-        return Argument(f"{_describe(other)}, so it must get a value or ERR_DEP", {other.line})
+        return Argument(f"{describe_access(other)}, so it must get a value or ERR_DEP", {other.line})
     if breach.kind in (Kind.READ_YOUR_WRITES, Kind.MONOTONIC_READS):
-        return Argument(f"{_describe(other)}, so it must not get an older value or ERR_KEY", {other.line})
+        return Argument(f"{describe_access(other)}, so it must not get an older value or ERR_KEY", {other.line})
     if breach.kind is Kind.ISOLATION:
         return _state_isolation(case, breach, other)
     if _is_disagreement(breach):
@@ -184,7 +195,7 @@ def _why_newer(breach: Breach) -> str:
     winner, lines, predecessor = breach.supersession
     newer, older = printable(winner.value), printable(breach.read.value)
     if predecessor:
-        return f"; {_describe(predecessor)} before writing {newer}"
+        return f"; {describe_access(predecessor)} before writing {newer}"
     return f"; {_name_lines(lines)} {'imply' if len(lines) > 1 else 'implies'} that {newer} supersedes {older}"
 
 
@@ -193,8 +204,9 @@ def _other_puts(breach: Breach) -> str:
     return ". No other put of that value can be read here either" if breach.alternatives else ""
 
 
-def _describe(access: Access) -> str:
-    key, value = printable(access.key), printable(access.value)
+def describe_access(access: Access) -> str:
+    """Say what a line wrote or printed for one key, as part of a sentence."""
+    key, value = printable(access.key), printable(access.value) or "''"
     if access.command == "printStore":
         entry = f"no {key}" if access.value == ERR_KEY else f"{key} = {value}"
         return f"line {access.line} printed {entry} for server {access.node}"

@@ -1,12 +1,13 @@
 """Describing lines of output that are no answers, or have a value that is not in the script."""
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 
 from base.system.display import printable
 from tools.grading.judging.case import Case, Line
 from tools.grading.judging.findings import hint_for_unknown_value
-from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 
@@ -36,6 +37,13 @@ def describe_noise(case: Case, output: ParsedOutput, noise: Sequence[bytes]) -> 
     if entry and entry[1].lower() not in map(bytes.lower, case.keys):
         return fault.with_details(f"The script has no key {printable(entry[1])}.")._replace(hint=_UNKNOWN_KEY_HINT)
     return fault
+
+
+def has_extra_err_key(case: Case, output: ParsedOutput) -> bool:
+    """Check whether a store may have listed a key with ERR_KEY: there are more such lines than gets of that key."""
+    gets = Counter(question.key for question in case.questions)
+    errors = Counter(key for key, line in output.answers if line == key + b":" + ERR_KEY)
+    return None in gets and any(0 < gets[key] < count for key, count in errors.items())
 
 
 def describe_binary_data(stdout: bytes) -> list[str]:

@@ -59,11 +59,11 @@ class RunViolation(NamedTuple):
     output_line: int = 0
     """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
     lines: tuple[int, ...] = ()
-    """The script lines of the answers that can't all be right, or else those that the message is about."""
+    """The script lines that are blamed, the likeliest first. Of contradictory answers, those that can be corrected."""
     evidence: tuple[int, ...] = ()
-    """The other script lines that the argument needs."""
+    """The other script lines that the argument needs, including the other answers of a contradiction."""
     is_conditional: bool = False
-    """Whether this guarantee is violated only if the earlier answers among the `lines` are right."""
+    """Whether this guarantee is violated only if the earlier answers of the contradiction are right."""
     hint: str = ""
     """A question that names the usual causes. The output can't tell which of them it is."""
     gist: str = ""
@@ -80,7 +80,7 @@ class RunViolation(NamedTuple):
     @property
     def at_fault(self) -> tuple[int, ...]:
         """The script lines whose answers are, or may be, wrong or missing."""
-        return tuple(sorted({self.line, *self.lines} - {0}))
+        return tuple(sorted({*(self.lines or [self.line])} - {0}))
 
     def with_details(self, *sentences: str) -> RunViolation:
         """Add sentences to the message, which a list of failures leaves out."""

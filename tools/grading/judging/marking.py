@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, IntEnum, auto
-from itertools import islice, pairwise
+from itertools import islice, pairwise, takewhile
 from typing import NamedTuple
 
 from base.system.text import to_text
@@ -12,6 +12,7 @@ from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer
 from tools.grading.judging.crashes import (
     describe_ending,
+    describe_status,
     environment_cause,
     failure_lines,
     has_crashed,
@@ -35,7 +36,7 @@ from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.output_faults import is_valid
 from tools.grading.judging.patterns import as_setting, candidate_patterns, resemble_answers
 from tools.grading.judging.verdict import check_run, describe_lost_output
-from tools.grading.judging.witness import describe_conflict
+from tools.grading.judging.witness import describe_conflict, witness_lines
 from tools.grading.running.program import RunResult
 
 NOTHING = "(nothing)"
@@ -159,6 +160,13 @@ class Mark(NamedTuple):
         return self.alignment >= Alignment.AMBIGUOUS or any(difference.rivals for difference in self.differences)
 
     @property
+    def leading(self) -> tuple[Difference, ...]:
+        """The wrong answers that a report shows before the notes, since those are about later faults or the end."""
+        if self.is_closest_match:
+            return ()
+        return tuple(takewhile(lambda wrong: wrong.got or not wrong.expected, self.differences))
+
+    @property
     def share(self) -> float:
         """The fraction of the points earned."""
         return self.gained / self.total
@@ -220,7 +228,7 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     alignment = Alignment.MISALIGNED if verdict.is_misaligned else Alignment.ASSUMED
     result = result._replace(output=_start_of_output(run.stdout), alignment=alignment)
     if not any(violation.kind in (Kind.CRASH, Kind.HANG, Kind.FORMAT) for violation in violations):
-        result = result._replace(notes=(*result.notes, *notes_of_stderr(run)))
+        result = result._replace(notes=(*result.notes, *describe_status(run), *notes_of_stderr(run)))
     has_answers = case.questions and run.stdout.strip()
     return result._replace(sole_fault=" ".join(result.notes)) if has_answers and verdict.answers_correct else result
 
@@ -230,14 +238,15 @@ def _failed_mark(case: Case, violations: list[RunViolation], known: Mapping[int,
     answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in sorted(known.items())}
     notes = [note for violation in violations for note in (violation.message, violation.hint) if note]
     differences: tuple[Difference, ...] = ()
-    if (witness := next((one for one in violations if one.line), None)) and answers.keys() >= {*witness.lines}:
-        why = (describe_conflict(witness.lines),) if len(witness.lines) > 1 else (witness.message, witness.hint)
+    witness = violations[0]
+    if witness.line and answers.keys() >= {*(lines := witness_lines(case, witness))}:
+        why = witness.message, witness.hint
         differences = tuple(
             Difference(line, to_text(case.commands[line].line), (), _format_answer(answers[line]), why)
             for line in witness.lines
         )
-        if tuple(notes) == why:  # Differences are shown after the notes, so this keeps the order.
-            notes.clear()
+        differences = differences[0], *(other._replace(why=(describe_conflict(lines),)) for other in differences[1:])
+        notes = [note for note in notes if note not in why]
     kept, excerpt = _first_answers(answers.items() if differences else ()), _excerpt(case, violations, answers)
     return Mark(False, 0, 1, differences, tuple(notes), tuple(violations), answers=kept, excerpt=excerpt)
 
@@ -272,7 +281,7 @@ def compare_output(case: Case, run: RunResult, explain: Callable[[Case], Case] |
         notes.insert(1, lost)
     noise = ParsedOutput(case, run.stdout, cut_off=True).noise if run.cut_off else output.noise
     notes += describe_extra_lines(case, output, matched, noise)
-    notes += notes_of_stderr(run)
+    notes += [*([] if crashed else describe_status(run)), *notes_of_stderr(run)]
     result = Mark(
         False,
         max(0, gained),
@@ -516,6 +525,18 @@ def _why(
     reasons = [sentence for key in by_key if lines.get(key) != correct.get(key) for sentence in by_key[key]]
     repeated = ["A store must print only one line for each key."] if len(got or ()) > len(lines) else []
     return [*repeated, *diagnosis.explain(number, lines, correct)], reasons
+
+
+def explain_answer(case: Case, line: int, answer: Answer) -> list[str]:
+    """Say why an answer is wrong, given that the output is correct before it and wrong with it."""
+    number = [question.line for question in case.questions].index(line)
+    lines = {key: key + b":" + value for key, value in answer.items()}
+    correct = case.allowed.nearest([lines if other == number else {} for other in range(len(case.questions))])[number]
+    got = [*lines.values()]
+    if _score(got, correct, case.settings.order == "free") == max(1, len(correct)):
+        return ["That answer is possible, but it contradicts an earlier one."]
+    why, _ = _why(case, number, got, correct, True, Diagnosis(case))
+    return why[:_MAX_SENTENCES]
 
 
 def _format_answer(answer: Sequence[bytes] | None) -> str:

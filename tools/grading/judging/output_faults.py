@@ -10,14 +10,15 @@ from typing import NamedTuple
 
 from base.formats.omissions import abridged
 from base.system.display import printable
-from tools.grading.judging.case import ERRORS, Case, Line
+from tools.grading.judging.case import Case, Line
 from tools.grading.judging.checkpoint import Answer
 from tools.grading.judging.divisions import ANY_LINE, Divisions
-from tools.grading.judging.format_faults import describe_noise, describe_unknown_value, name_line
-from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.findings import ADDED_KEY_HINT, means_no_value
+from tools.grading.judging.format_faults import describe_noise, describe_unknown_value, has_extra_err_key, name_line
+from tools.grading.judging.guarantees import Access, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.readings import valid_reading
-from tools.grading.judging.witness import find_witness, with_single_cause
+from tools.grading.judging.witness import accepted_values, find_witness
 
 _MAX_LISTED = 4
 
@@ -39,8 +40,11 @@ class OutputVerdict(NamedTuple):
     """Whether answers are missing or extra, however the output is divided."""
 
 
-def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
-    """Check an output against the guarantees, as configured by the case's settings."""
+def check_output(case: Case, output: ParsedOutput, may_repair: bool = True) -> OutputVerdict:
+    """Check an output against the guarantees, as configured by the case's settings.
+
+    With *may_repair*, a violation is only one possible fault if an omitted or repeated line would explain it too.
+    """
     divisions = Divisions(case, output.answers, output.cut_off)
     violation, answers, unanswered = None, {}, 0
     if reading := valid_reading(case, divisions):
@@ -50,27 +54,41 @@ def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
     if output.noise:  # A dying program may print anything.
         violation = None if output.cut_off else describe_noise(case, output, output.noise)
     elif not reading:
-        violation = describe_unknown_value(case, output, divisions.pairs) or _explain(case, output, divisions)
+        violation = describe_unknown_value(case, output, divisions.pairs)
+        if not violation or _stores_key_without_value(case, divisions):
+            violation = _explain(case, output, divisions, may_repair)
         answers = divisions.agreed_answers(divisions.ends) if violation.line else {}
     answers_correct = bool(reading) and not unanswered
     return OutputVerdict(violation, answers, unanswered, answers_correct, not divisions.is_well_formed)
 
 
-def _with_right_answers(case: Case, witness: RunViolation, earlier: Sequence[Line]) -> RunViolation:
-    """If a witness ends in a get, add what that could have printed after the *earlier* lines of output."""
+def _stores_key_without_value(case: Case, divisions: Divisions) -> bool:
+    """Check whether the first value that no put wrote is in a store, and stands for none. No format explains that."""
+    key, value = next(pair for pair in divisions.pairs if pair[1] not in case.values)
+    if not (divisions.is_well_formed and means_no_value(value)):
+        return False
+    reads = (read for read in divisions.agreed_reads(divisions.ends) if (read.key, read.value) == (key, value))
+    return next((read.command == "printStore" for read in reads), False)
+
+
+def _with_right_answers(
+    case: Case, witness: RunViolation, reads: list[Access], earlier: Sequence[Line]
+) -> RunViolation:
+    """If a witness blames its last line, a get, add what that could have printed after the *earlier* output."""
     key, start = case.commands[witness.line].key, case.start(case.numbers.index(witness.line) + 1)
-    values = [command.value for command in start.commands.values() if command.key == key]
-    lines = [key + b":" + value for value in dict.fromkeys([*reversed(values), *ERRORS])] if key else []
+    if not key or witness.line not in witness.lines:
+        return witness
+    lines = [key + b":" + value for value in accepted_values(case, reads, witness.line, key)]
     right = [printable(line) for line in lines if is_valid(start, [*earlier, (key, line)])]
     sentence = f"After the earlier answers, {_either(right)} would have been right in line {witness.line}."
     return witness.with_details(sentence) if right else witness
 
 
-def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViolation:
+def _explain(case: Case, output: ParsedOutput, divisions: Divisions, may_repair: bool) -> RunViolation:
     """Describe an output that has only lines in the form of an answer, but no valid reading."""
     is_small = len(case.questions) * len(output.answers) <= _MAX_SIZE
     count = divisions.fewest_edits() if is_small and not divisions.is_well_formed else 1
-    repairs = dict(_repairs(case, output, divisions)) if is_small and count == 1 else {}
+    repairs = dict(_repairs(case, output, divisions)) if may_repair and is_small and count == 1 else {}
     lines = tuple(filter(None, repairs.values()))
     if not divisions.is_well_formed:
         subject = f"At least {count:,} lines are" if count > 1 else "At least one line is"
@@ -78,18 +96,15 @@ def _explain(case: Case, output: ParsedOutput, divisions: Divisions) -> RunViola
         fault = RunViolation(Kind.FORMAT, 0, f"{subject} missing, extra or malformed{'' if repairs else bound}.")
         if repairs:
             fault = fault.with_details(f"If only one line is wrong, it is {_either([*repairs])}.")
-        return fault._replace(lines=lines)
+        return fault._replace(lines=lines, hint=ADDED_KEY_HINT if has_extra_err_key(case, output) else "")
     reads = divisions.agreed_reads(divisions.ends)
-    witness = find_witness(case, reads)
-    if witness and not repairs:
-        if len(divisions.agreed_answers(divisions.ends)) == len(case.questions):
-            witness = with_single_cause(case, reads, witness)
-        return _with_right_answers(case, witness, output.answers[: divisions.ends[witness.line][0] - 1])
+    if not repairs and (witness := find_witness(case, reads)):
+        return _with_right_answers(case, witness, reads, output.answers[: divisions.ends[witness.line][0] - 1])
     message = "However the output is divided into answers, it violates a guarantee."
     if repairs:
         message = f"Either a guarantee is violated, or the only fault is {_either([*repairs])}."
     unclear = RunViolation(Kind.UNCLEAR, 0, message)
-    if example := find_witness(case, divisions.agreed_reads(divisions.natural_division())):
+    if example := find_witness(case, divisions.agreed_reads(divisions.natural_division()), blames_all=True):
         unclear = unclear.with_details(f"One possible division violates {example.kind.value}: {example.message}")
         unclear = unclear._replace(evidence=example.evidence)
         lines += example.lines

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from base.system.display import printable
 from tools.grading.judging.case import Case
 from tools.grading.judging.checkpoint import Answer
-from tools.grading.judging.crashes import describe_ending, has_crashed, notes_of_stderr
+from tools.grading.judging.crashes import describe_ending, describe_status, has_crashed, notes_of_stderr
 from tools.grading.judging.format_faults import describe_binary_data, describe_noise, name_line
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput, read_lines
@@ -40,7 +40,7 @@ def check_run(case: Case, run: RunResult) -> RunVerdict:
             return _report_crash(case, run, partial)
     violations = [verdict.violation] if verdict.violation else []
     if violations and violations[0].kind is Kind.FORMAT:
-        violations = [violations[0].with_details(*_stderr_notes(case, run))]
+        violations = [violations[0].with_details(*describe_status(run), *_stderr_notes(case, run))]
     notes = describe_ending(run, answers_missing=False)
     return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct, verdict.is_misaligned)
 

@@ -7,9 +7,6 @@ one test may do so in any other, even where the output happens to be well-formed
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Alignment, Mark
 
-_WITHOUT_QUOTES = Kind.CRASH, Kind.HANG, Kind.FORMAT
-"""These findings hold however the output is divided into answers."""
-
 _REFUTED = (
     "The output is wrong, and a rerun has shown that its lines don't belong to the commands that they seem to answer."
 )
@@ -42,7 +39,7 @@ def withdraw(mark: Mark, *instead: RunViolation) -> Mark:
     if not checks_guarantees(mark):
         return mark
     first, *others = mark.violations
-    if first.kind in _WITHOUT_QUOTES:
+    if not first.line and first.kind is not Kind.UNCLEAR:  # It holds however the output is divided into answers.
         return mark._replace(excerpt=tuple((line, "") for line, _ in mark.excerpt))
     notes = [note for violation in instead for note in (violation.message, violation.hint) if note]
     notes += [note for note in mark.notes if note not in (first.message, first.hint)]

@@ -20,6 +20,7 @@ from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.judging.network import ScriptNetwork
 from tools.grading.judging.withdrawal import checks_guarantees
+from tools.grading.judging.witness import witness_lines
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, limits_of_reruns, one_line, summary
 from tools.grading.results.scoring import CaseResult, SubmissionResult
@@ -50,12 +51,12 @@ th, td { text-align: left; vertical-align: top; padding: .25rem .75rem .25rem 0;
 code, pre { font-family: ui-monospace, monospace; font-size: .9rem; white-space: pre-wrap; overflow-wrap: anywhere }
 summary { cursor: pointer; padding: .5rem 0 }
 figure { margin: 1rem 0; overflow-x: auto }
-@media (min-width: 50rem) { svg { max-width: 100%; height: auto } }
+.narrow { font-weight: bold }
+@media print, (min-width: 50rem) { svg { max-width: 100%; height: auto } .narrow { display: none } }
 @media print {
   body { max-width: none; padding: 0 }
   h2, h3, tr { break-after: avoid; break-inside: avoid }
   figure { overflow: visible }
-  svg { max-width: 100%; height: auto }
 }
 """
 
@@ -72,7 +73,8 @@ def render_pages(results: Iterable[SubmissionResult]) -> Iterator[str]:
 
     for result in results:
         with concerning(result.title):
-            yield _document(f"{result.name}: {result.outcome}", _submission(result, timeline))
+            outcome = f"{_points(result.score, result.max_score)} points" if result.has_mark else result.outcome
+            yield _document(f"{result.name}: {outcome}", _submission(result, timeline))
 
 
 def failure_page(title: str, case: Case, mark: Mark, replay_command: str = "") -> str:
@@ -135,9 +137,15 @@ def _table_of_tests(tests: Sequence[CaseResult]) -> Iterator[str]:
         name, symbol = _text(test.case.name), '<span class="ok">✓</span>'
         if not test.passed:
             name, symbol = f'<a href="#test-{test.number}">{name}</a>', '<span class="no">✗</span>'
-        points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
+        points = _points(test.score, test.case.settings.points)
         yield f"<tr><td>{name}</td><td>{points}</td><td>{symbol} {_text(summary(test))}</td></tr>"
     yield "</table>"
+
+
+def _points(score: float, possible: float) -> str:
+    """Show a score with two decimals, unless it would then look like full marks or more."""
+    rounded = round(score, 2)
+    return f"{rounded if max(score, rounded) < possible else score:g} of {possible:g}"
 
 
 def _limits_of_reruns(marks: Sequence[Mark]) -> Iterator[str]:
@@ -149,9 +157,7 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     if is_long(case):
         yield from _long_test(case, mark)
         return
-    yield from _notes(mark.notes)
-    yield from _explain_closest_match(mark)
-    yield from _differences(mark.differences, mark)
+    yield from _faults(mark.differences, mark)
     has_certain_answers = bool(mark.differences) and not mark.is_closest_match
     if has_certain_answers and (timeline := timeline_of(case)) is not None:
         yield from _diagram(case, mark, timeline)
@@ -164,18 +170,20 @@ def _diagram(case: Case, mark: Mark, timeline: RunTimeline) -> Iterator[str]:
     if not labels:
         return
     yield "<h3>The run</h3>"
-    yield f"<p>The diagram shows your program's answers. {_explain_crosses(mark)}"
+    yield f"<p>The diagram shows your program's answers. {_explain_crosses(case, mark)}"
     yield "The messages and writes are those of one correct run; yours may differ."
     yield "A client with several servers may ask any of them, so its requests are left out.</p>"
+    yield '<p class="narrow">Scroll the diagram sideways to see the servers and clients →</p>'
     yield f'<figure role="img" aria-label="The run of {_text(case.name)} as a diagram" tabindex="0">'
     yield draw(_with_answers(_without_choices(timeline, case), dict(mark.answers)), instead=labels)
     yield "</figure>"
 
 
-def _explain_crosses(mark: Mark) -> str:
+def _explain_crosses(case: Case, mark: Mark) -> str:
     if not checks_guarantees(mark):
         return "✗ marks the wrong ones."
-    marked = "the first ones that can't all be right" if len(mark.differences) > 1 else "the first wrong one"
+    is_contradiction = len(witness_lines(case, mark.violations[0])) > 1
+    marked = "where the first contradiction may be corrected" if is_contradiction else "the first wrong one"
     return f"✗ marks {marked}. Later answers are not judged, and may be wrong too."
 
 
@@ -184,9 +192,7 @@ def _long_test(case: Case, mark: Mark) -> Iterator[str]:
     shown = mark.differences if mark.violations else mark.differences[:1]
     at_fault = {line for violation in mark.violations for line in violation.at_fault}
     at_fault |= {difference.line for difference in shown}
-    yield from _notes(mark.notes)
-    yield from _explain_closest_match(mark)
-    yield from _differences(shown, mark)
+    yield from _faults(shown, mark)
     if mark.excerpt:
         yield "<h3>The lines that bear on it</h3>"
         yield f"<p>This excerpt has {len(mark.excerpt):,} of the script's {len(case.script):,} commands."
@@ -221,9 +227,16 @@ def _script_and_output(case: Case, mark: Mark) -> Iterator[str]:
     yield f"<pre>{_lines(mark.output or NOTHING, sys.maxsize)}</pre>"
 
 
-def _notes(notes: Sequence[str]) -> Iterator[str]:
-    if notes:
-        yield f"<ul>{''.join(f'<li>{_text(note, _MAX_MESSAGE_LENGTH)}</li>' for note in notes)}</ul>"
+def _faults(differences: Sequence[Difference], mark: Mark) -> Iterator[str]:
+    """Show the first of a mark's *differences* and its notes, beginning with the first fault."""
+    leading = differences[: min(len(mark.leading), _MAX_DIFFERENCES)]
+    yield from _differences(leading, mark)
+    if mark.notes:
+        if leading:
+            yield "<h3>Also in this run</h3>"
+        yield f"<ul>{''.join(f'<li>{_text(note, _MAX_MESSAGE_LENGTH)}</li>' for note in mark.notes)}</ul>"
+    yield from _explain_closest_match(mark)
+    yield from _differences(differences[len(leading) :], mark, _MAX_DIFFERENCES - len(leading))
 
 
 def _explain_closest_match(mark: Mark) -> Iterator[str]:
@@ -232,12 +245,12 @@ def _explain_closest_match(mark: Mark) -> Iterator[str]:
         yield "the commands in the way that earns the most points, and each one is shown with its closest match.</p>"
 
 
-def _differences(differences: Sequence[Difference], mark: Mark) -> Iterator[str]:
+def _differences(differences: Sequence[Difference], mark: Mark, limit: int = _MAX_DIFFERENCES) -> Iterator[str]:
     answer_label = "closest match" if mark.is_closest_match else "yours"
-    for difference in differences[:_MAX_DIFFERENCES]:
+    for difference in differences[:limit]:
         yield from _difference(difference, answer_label)
-    if len(differences) > _MAX_DIFFERENCES:
-        yield f"<p>… and {more(len(differences) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
+    if len(differences) > limit:
+        yield f"<p>… and {more(len(differences) - limit, 'wrong or missing answer')}.</p>"
 
 
 def _difference(difference: Difference, answer_label: str) -> Iterator[str]:
@@ -298,8 +311,8 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
         if expected:
             right = done.value if done.outcome == "value" else done.outcome
             label += f", not {right}"
-        event = line.event if done.event is None else done.event
-        labels[event] = label
+        labels[line.event] = f"✗ {one_line(difference.text)}"  # A phone shows the master's lane first.
+        labels[line.event if done.event is None else done.event] = label
     return labels
 
 

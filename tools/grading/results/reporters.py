@@ -135,16 +135,19 @@ def summary(result: CaseResult) -> str:
 def failure_details(result: CaseResult) -> Iterator[str]:
     """Yield the lines that describe why a test failed. A test that passed may have notes too."""
     mark = result.shown
+    wrong = [item for item in mark.differences if item.got or not item.expected]
+    unanswered = [item for item in mark.differences if item.expected and not item.got]
+    leading = mark.leading[:_MAX_DIFFERENCES]
+    answer_label = "closest" if mark.is_closest_match else "got"
+    for difference in leading:
+        yield from _describe(difference, answer_label)
     for note in mark.notes:
         yield one_line(note, limit=_MAX_SENTENCE_LENGTH)
     if any(violation.kind is Kind.UNCLEAR for violation in mark.violations):  # It quotes no answer.
         yield "its output:"
         lines = abridged((mark.output.rstrip("\n") or NOTHING).split("\n"), _MAX_OUTPUT_LINES, "line", "… and {}")
         yield from (f"    {one_line(line)}" for line in lines)
-    wrong = [item for item in mark.differences if item.got]
-    unanswered = [item for item in mark.differences if not item.got]
-    answer_label = "closest" if mark.is_closest_match else "got"
-    for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
+    for difference in sorted(wrong[len(leading) : _MAX_DIFFERENCES] + unanswered[:1]):
         yield from _describe(difference, answer_label)
     if len(wrong) > _MAX_DIFFERENCES:
         yield f"{_more_lines_have(len(wrong) - _MAX_DIFFERENCES)} a wrong answer"

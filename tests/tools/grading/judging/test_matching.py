@@ -203,7 +203,7 @@ def test_stderr_never_decides(check: str, stderr: bytes) -> None:
 )
 def test_error_status_is_a_crash_if_answers_are_missing(check: str, end: bytes, is_crash: bool) -> None:
     notes = " ".join(crashed(CORRECT + end, SCRIPT + b"\nprintStore 0", 3, check=check).notes)
-    assert ("It exited with status 3" in notes) == is_crash
+    assert f"It exited with status 3{' before it had printed every answer' * is_crash}." in notes
     assert notes.endswith("End of stderr: KeyError: 'a'; File \"master.py\", line 1")
 
 

@@ -3,7 +3,7 @@
 import pytest
 from support.cases import CORRECT, case, marked
 
-from tools.grading.judging.findings import NO_VALUE_HINT, UNKNOWN_DATA_HINT
+from tools.grading.judging.findings import ADDED_KEY_HINT, NO_VALUE_HINT, UNKNOWN_DATA_HINT
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.marking import mark
 from tools.grading.judging.verdict import check_run
@@ -117,14 +117,33 @@ def test_key_that_either_store_may_lack_is_blamed_on_neither() -> None:
     assert marked(b"x:a\nz:ERR_KEY\n", "time", script, check="guarantees").violations[0].kind is Kind.UNCLEAR
 
 
-def test_single_cause_needs_every_answer() -> None:
-    """Either store may have printed y:b, and that may be wrong too."""
-    script = (
-        START
-        + b"joinClient 6 1\nput 5 x a\nput 5 x c\nget 6 x\nget 6 x\nput 5 y b\nget 5 z\nprintStore 1\nprintStore 1"
-    )
-    (violation,) = marked(b"x:c\nx:a\nz:ERR_KEY\ny:b\n", script=script, check="guarantees").violations
-    assert violation.kind is Kind.MONOTONIC_READS and "ignored" not in violation.message
+@pytest.mark.parametrize(
+    ("output", "kind", "hint"),
+    [
+        (b"y:ERR_KEY\ny:\n", Kind.VALIDITY, NO_VALUE_HINT),
+        (b"y:None\ny:None\n", Kind.FORMAT, NO_VALUE_HINT),
+        (b"y:ERR_KEY\ny:old\n", Kind.FORMAT, UNKNOWN_DATA_HINT),
+        (b"y:ERR_KEY\ny:\ny:\n", Kind.FORMAT, NO_VALUE_HINT),
+        (b"y:ERR_KEY\ny:ERR_KEY\n", Kind.FORMAT, ADDED_KEY_HINT),
+        (b"y:ERR_KEY\ny:ERR_DEP\n", Kind.FORMAT, ""),
+        (b"y:ERR_KEY\nx:ERR_KEY\n", Kind.FORMAT, ""),
+    ],
+)
+def test_key_that_a_get_has_added(output: bytes, kind: Kind, hint: str) -> None:
+    script = START + b"get 5 y\nprintStore 0\nput 5 x a"
+    (violation,) = marked(output, script=script, check="guarantees").violations
+    assert (violation.kind, violation.hint) == (kind, hint)
+
+
+def test_repeated_err_key_is_no_added_key_without_a_store() -> None:
+    assert not marked(b"y:ERR_KEY\n" * 2, script=START + b"get 5 y", check="guarantees").violations[0].hint
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+@pytest.mark.parametrize("output", [b"x:ERR_KEY\n", b"x:a\nx a\n", b""], ids=["wrong", "malformed", "none"])
+def test_error_status_is_stated_once(check: str, output: bytes) -> None:
+    test = case(START + b"put 5 x a\nget 5 x\nprintStore 0", check=check)
+    assert [str(mark(test, RunResult(output, b"", "ended", n)).notes).count("status") for n in (0, 1)] == [0, 1]
 
 
 def test_answers_of_a_malformed_output_are_unknown() -> None:

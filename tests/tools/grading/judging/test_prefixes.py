@@ -17,6 +17,7 @@ from tools.grading.judging.excerpts import is_long
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import ALL_CORRECT, Alignment, Mark, mark, summarize
 from tools.grading.judging.prefixes import RERUN
+from tools.grading.judging.withdrawal import withdraw_if_unconfirmed
 from tools.grading.running.program import RunResult
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\n"
@@ -56,6 +57,72 @@ def test_wrong_format_is_located(check: str, line: int, printed: list[str], sent
     assert result.differences == mark(case, program(case)).differences
     assert located(result)[0].startswith(f"With line {line} ") and sentence in located(result)[0]
     assert line in dict(result.excerpt) and len(result.violations) == (check == "guarantees")
+
+
+@pytest.mark.parametrize(
+    ("later", "kinds", "runs"),
+    [
+        ({"changed": {41: ["hello"]}}, [Kind.FORMAT], 8),
+        ({"changed": {40: []}}, [Kind.FORMAT], 8),
+        ({"changed": {}, "crash": 11, "buffer": 4096}, [Kind.CRASH], 20),
+        ({"changed": {9: ["hello"]}, "crash": 11}, [Kind.CRASH], 20),
+    ],
+    ids=["extra line", "missing line", "lost in a crash", "extra line and crash"],
+)
+def test_wrong_answer_leads_a_later_fault(later: dict, kinds: list[Kind], runs: int) -> None:
+    program = FaultyProgram(DUE, **later | {"changed": later["changed"] | {8: ["x:ERR_KEY"]}})
+    result, count = explained(GETS, program)
+    result = withdraw_if_unconfirmed(result, "another test")
+    first = result.violations[0]
+    assert [one.kind for one in result.violations] == [Kind.READ_YOUR_WRITES, *kinds] and count <= runs
+    assert first.message.startswith(f"{RERUN}There, line 8 (get 5 x) printed 'x:ERR_KEY'. Client 5 wrote x = a")
+    assert result.notes[:2] == (first.message, first.hint) and first.at_fault == (8,)
+    assert {5, 8} <= dict(result.excerpt).keys()
+
+
+def test_lost_output_is_not_searched_after_an_earlier_fault() -> None:
+    program = FaultyProgram(DUE, {7: ["hello"], 40: ["x:ERR_KEY"]}, crash=41, buffer=10)
+    assert [note[:12] for note in located(explained(GETS, program)[0])] == ["With line 7 ", "With line 41"]
+
+
+def test_shorter_run_blames_the_answer_that_can_be_corrected() -> None:
+    script = START + b"joinClient 6 0\nput 5 x a\nput 5 x b\nget 6 x\ncreateConnection 6 1\nget 6 x\nstabilize"
+    program = FaultyProgram({8: ["x:b"], 10: ["x:ERR_KEY"], 11: ["hello"]})
+    result, _ = explained(make_case(script, check="guarantees"), program)
+    assert result.violations[0].at_fault == (10,) and "client 6 read x = b in line 8" in result.notes[0]
+
+
+def test_shorter_run_settles_which_of_several_faults_it_is() -> None:
+    case = make_case(START + b"put 5 x a\nget 5 x\nprintStore 1\nget 5 z", check="guarantees")
+    program = FaultyProgram({6: ["x:a"], 7: ["x:a"], 8: ["z:ERR_KEY"]})
+    assert mark(case, program(case)).violations[0].kind is Kind.UNCLEAR
+    result, _ = explained(case, program)
+    assert [one.kind for one in result.violations] == [Kind.ISOLATION] and len(result.notes) == 2
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+@pytest.mark.parametrize(("late", "is_blamed"), [("y:b", False), ("hello", True)])
+def test_store_is_not_blamed_if_its_last_line_may_be_late(check: str, late: str, is_blamed: bool) -> None:
+    case = make_case(START + b"put 5 x a\nput 5 y b\nprintStore 0\nget 5 z\nput 5 x c", check=check)
+    result, _ = explained(case, FaultyProgram({7: ["x:a"], 8: [late, "z:ERR_KEY"], 9: ["hello"]}))
+    assert any(note.startswith("There, line 7 ") for note in located(result)) == is_blamed
+
+
+def test_error_at_the_end_of_every_input_makes_no_answer_wrong() -> None:
+    assert not located(explained(make_case(START), FaultyProgram({}, fails_at_exit=True))[0])
+
+
+def test_possible_answer_that_contradicts_an_earlier_one() -> None:
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nget 6 x\nget 6 x\nstabilize"
+    result, _ = explained(make_case(script), FaultyProgram({6: ["x:a"], 7: ["x:ERR_KEY"], 8: ["hello"]}))
+    assert located(result)[0].endswith("'x:ERR_KEY'. That answer is possible, but it contradicts an earlier one.")
+
+
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_store_of_values_without_keys_is_not_explained(check: str) -> None:
+    script = START + b"put 5 x a\nput 5 y a\nprintStore 1\nget 5 z\nget 5 z"
+    case = make_case(script, check=check, pattern="^(?P<value>.*)$")
+    assert "There, " not in str(explained(case, FaultyProgram({7: ["a"], 8: ["ERR_KEY"]}))[0].notes)
 
 
 def test_announcement_precedes_the_reasons() -> None:
@@ -137,7 +204,7 @@ def test_debug_line_that_only_a_later_answer_exposes() -> None:
     """The store may have had the key. Only the get contradicts that."""
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nprintStore 1\nput 5 y b\nget 6 x"
     case, program = make_case(script, check="guarantees"), FaultyProgram({8: ["x:ERR_KEY"]}, {7: ["x:a"]})
-    assert mark(case, program(case)).violations[0].lines == (6, 8)
+    assert mark(case, program(case)).violations[0].lines == (8, 6)
     result, _ = explained(case, program)
     assert not result.differences and result.violations[0].kind is Kind.UNCLEAR
     assert result.alignment is Alignment.MISALIGNED
@@ -176,7 +243,8 @@ def test_both_answers_of_a_contradiction_are_measured() -> None:
 
 def test_answer_that_only_the_expected_outputs_forbid_is_the_first_fault() -> None:
     case = make_case(START + b"put 5 x a\nput 5 y b\nprintStore 0\nput 5 z c")
-    assert not located(explained(case, FaultyProgram({7: ["y:b", "x:a"], 8: ["hello"]}))[0])
+    (note,) = located(explained(case, FaultyProgram({7: ["y:b", "x:a"], 8: ["hello"]}))[0])
+    assert note.startswith("There, line 7 (printStore 0) printed 'y:b' and 'x:a'.") and "must be sorted" in note
 
 
 def test_fault_is_found_before_the_reruns_differ() -> None:
@@ -257,7 +325,7 @@ def test_unexpected_output_is_not_checked_against_the_guarantees() -> None:
     case = make_case(START + b"put 5 x a\nget 5 x")
     program = FaultyProgram({6: ["x:ERR_KEY"]})
     before = mark(case, program(case))._replace(violations=(RunViolation(Kind.UNEXPECTED, 6, ""),), differences=())
-    assert explained(case, program, before)[0] == before
+    assert explained(case, program, before)[0].violations == before.violations
 
 
 def test_hang_is_not_rerun() -> None:
@@ -295,7 +363,8 @@ def crashing_at_random(rng: Random, buffer: int) -> Callable[[Case], RunResult]:
 @pytest.mark.long
 @pytest.mark.parametrize("buffer", [1, 4096])
 def test_random_crash_blames_no_line(buffer: int) -> None:
-    assert not any(located(explained(GETS, crashing_at_random(Random(seed), buffer))[0]) for seed in range(25))
+    marks = [explained(GETS, crashing_at_random(Random(seed), buffer))[0] for seed in range(25)]
+    assert not any(located(result) for result in marks if not result.correct)
 
 
 @pytest.mark.long

@@ -44,8 +44,8 @@ def test_hang_after_the_last_answer_leaves_no_store_unanswered() -> None:
 def test_wrong_answer_before_a_hang_is_reported() -> None:
     violations = check_run(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).violations
     assert [violation.kind for violation in violations] == [Kind.READ_YOUR_WRITES, Kind.HANG]
-    notes = mark(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).notes
-    assert notes == (violations[0].message, violations[0].hint, violations[1].message)
+    result = mark(CASE, RunResult(b"a:ERR_KEY\n", b"", "time"))
+    assert (*result.leading[0].why, *result.notes) == (violations[0].message, violations[0].hint, violations[1].message)
 
 
 @pytest.mark.parametrize("check", ["guarantees", "outputs"])

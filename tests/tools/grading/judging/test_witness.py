@@ -1,5 +1,6 @@
 """A run's finding about the guarantees is its first, and a minimal set of answers that can't all be right."""
 
+import re
 from collections.abc import Collection, Iterator
 from random import Random
 
@@ -11,7 +12,9 @@ from support.ready_made import Answers, answers_of, marked, named_lines, ready_m
 
 from tools.grading.judging.case import Case
 from tools.grading.judging.excerpts import is_long
+from tools.grading.judging.findings import STABILIZE_HINT
 from tools.grading.judging.guarantees import GuaranteeChecker, Kind, RunViolation
+from tools.grading.judging.witness import describe_conflict, witness_lines
 
 THREE = "joinServer 0, joinServer 1, joinServer 2, joinClient 5 0, joinClient 6 1, joinClient 7 2, "
 CONFLICT = "put 5 x a, put 6 x b, put 7 x c, stabilize, "
@@ -31,27 +34,78 @@ CORRECT_SERVERS = StaleReads, variants.NoReadYourWrites, variants.NoMonotonicRea
 
 
 @pytest.mark.parametrize(
-    ("script", "values", "lines", "is_conditional", "causes"),
+    ("script", "values", "lines", "is_conditional", "blamed"),
     [
-        ("put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", (9,), False, ""),
-        ("put 5 x a, put 5 x b, stabilize, get 6 x, get 7 x, get 5 x", "a a b", (10,), False, ""),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x", "c b c", (11, 12), False, "line 12"),
-        (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b c", (11, 12), False, ""),
-        ("put 5 x a, put 5 x b, get 6 x, get 6 x", "b a", (9, 10), False, "line 9 or line 10"),
-        ("put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x, printStore 2", "b a a", (9, 11), True, "line 9"),
-        ("put 5 x a, put 5 x b, get 6 x, get 5 x, printStore 1", "b b a", (9, 11), True, "line 9 or line 11"),
-        ("put 5 x a, put 5 x b, printStore 1, get 6 x", "b a", (9, 10), False, "line 9 or line 10"),
+        ("put 5 x a, stabilize, get 6 x, printStore 2", "ERR_KEY a", [9], False, [9]),
+        ("put 5 x a, put 5 x b, stabilize, get 6 x, get 7 x, get 5 x", "a a b", [10], False, [10]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "c b c", [11, 12], False, [12]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b b", [11, 12], False, [11]),
+        (CONFLICT + "get 5 x, get 6 x, get 7 x", "a b c", [11, 12], False, [12, 11]),
+        ("put 5 x a, put 5 x b, get 6 x, get 6 x", "b a", [9, 10], False, [10, 9]),
+        ("put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x, printStore 2", "b a a", [9, 11], True, [9]),
+        ("put 5 x a, put 5 x b, get 6 x, get 5 x, printStore 1", "b b a", [9, 11], True, [11, 9]),
+        ("put 5 x a, put 5 x b, printStore 1, get 6 x", "b a", [9, 10], False, [10, 9]),
+        ("put 5 x a, put 5 x b, joinClient 8 0, get 8 x, get 8 x", "b a", [11], False, [11]),
     ],
 )
-def test_witness(script: str, values: str, lines: tuple[int, ...], is_conditional: bool, causes: str) -> None:
+def test_witness(script: str, values: str, lines: list[int], is_conditional: bool, blamed: list[int]) -> None:
     case = make_case((THREE + script).replace(", ", "\n").encode(), check="guarantees")
     result = marked(case, {number: [f"x:{value}"] for number, value in enumerate(values.split())})
     (witness,) = result.violations
-    assert witness.at_fault == lines
-    assert tuple(row.line for row in result.differences) == lines and len({row.why for row in result.differences}) == 1
-    assert (witness.message in result.notes) == (len(lines) > 1)
+    assert (witness_lines(case, witness), [row.line for row in result.differences]) == (lines, blamed)
+    assert result.differences[0].why == (witness.message, witness.hint) and not result.notes
+    assert all(row.why == (describe_conflict(lines),) for row in result.differences[1:])
     assert (witness.headline == "Contradictory answers") == ("is violated if" in witness.message) == is_conditional
-    assert witness.message.partition("If the answer to ")[2].partition(" is ignored")[0] == causes
+    assert ("would have been right" in witness.message) == (
+        lines[-1] in blamed and "get" in script.split(", ")[lines[-1] - 7]
+    )
+
+
+@pytest.mark.parametrize("later", [b"", b"\nput 6 y c\nget 6 y"], ids=["alone", "before another violation"])
+def test_only_possible_answer_is_evidence(later: bytes) -> None:
+    (test,) = (case for case in ready_made() if case.name == "14-monotonic-reads")
+    case = make_case(b"\n".join(test.script) + later, check="guarantees")
+    (wrong,) = marked(case, answers_of(StaleReads(), case) | ({17: ["y:ERR_KEY"]} if later else {})).differences
+    assert wrong.line == 15 and re.findall(r"read x = (\w+) in line (\d+)", wrong.why[0]) == [("v2", "10")]
+
+
+def test_last_answer_is_blamed_if_no_single_value_corrects_any() -> None:
+    assert witness_of("put 5 x a, put 5 y b, printStore 1, get 7 z, printStore 1", "x:a y:b z:ERR_KEY").lines == (11,)
+
+
+@pytest.mark.parametrize(
+    ("script", "answers", "sentences"),
+    [
+        (
+            "put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x, get 7 x",
+            "x:b x:a x:a",
+            ["Client 5 read x = b in line 9. ", "With x:a in line 9, this contradiction would be gone."],
+        ),
+        ("put 5 x a, printStore 1, get 7 z, get 6 x", "x:a z:ERR_KEY x:ERR_KEY", ["Without x in line 8, this"]),
+        ("put 5 x a, get 6 x, get 6 x", "x:a x:ERR_KEY", ["With x:ERR_KEY in line 8, this"]),
+    ],
+)
+def test_earlier_answer_is_quoted_with_its_correction(script: str, answers: str, sentences: list[str]) -> None:
+    message = witness_of(script, answers).message
+    assert [sentence for sentence in sentences if sentence not in message] == []
+
+
+@pytest.mark.parametrize(
+    ("script", "has_question"),
+    [
+        ("put 5 x a, put 5 x b, get 6 x, get 6 x", False),
+        ("stabilize, put 5 x a, put 5 x b, get 6 x, get 6 x, stabilize", False),
+        ("put 5 x a, put 6 x b, get 5 x, stabilize, get 6 x", True),
+        ("put 5 x a, put 6 x b, stabilize, get 5 x, get 6 x", True),
+        ("put 5 x a, put 6 x b, stabilize, put 7 y c, get 5 x, get 6 x", False),
+        ("put 5 x a, stabilize, put 6 x b, get 6 x, get 6 x", True),
+        ("put 5 x a, put 6 x b, stabilize, get 6 x, get 5 x", True),
+        ("put 5 x a, put 6 x b, stabilize, get 7 z, get 5 x, get 6 x", True),
+    ],
+)
+def test_question_about_stabilize(script: str, has_question: bool) -> None:
+    witness = witness_of(script, "z:ERR_KEY " * script.count("get 7 z") + "x:b x:a")
+    assert "can't both be right" in witness.message and witness.hint.count(STABILIZE_HINT) == has_question
 
 
 def witness_of(script: str, answers: str) -> RunViolation:
@@ -65,8 +119,8 @@ def test_witness_needs_no_earlier_answer_if_another_key_is_wrong_alone() -> None
 
 def test_witness_of_three_answers() -> None:
     message = witness_of(CONFLICT.removesuffix("stabilize, ") + "get 5 x, get 6 x, get 7 x", "x:b x:c x:a").message
-    assert message.startswith("The answers to lines 10, 11 and 12 can't all be right. Read Your Writes is violated if ")
-    assert "if the answers to lines 10 and 11 are right: " in message
+    assert message.startswith("The answers to lines 10, 11 and 12 can't all be right. Client 5 read x = b in line 10.")
+    assert "Read Your Writes is violated if the answers to lines 10 and 11 are right: " in message
 
 
 def test_evidence_has_the_earlier_puts_and_the_needed_stabilizes() -> None:
@@ -89,22 +143,33 @@ def rejection(case: Case, answers: Answers, lines: Collection[int], skipped: Col
     return 0
 
 
+def can_be_corrected(case: Case, answers: Answers, line: int, last: int) -> bool:
+    """Check whether another value for one key of a *line* lets the checker get past the *last* line."""
+    asked, earlier = case.commands[line].key, [number for number in answers if number <= last]
+    for key in map(bytes.decode, [asked] if asked else case.keys):
+        others = [text for text in answers[line] if not text.startswith(f"{key}:")]
+        options = (answers | {line: [*others, f"{key}:{value}"]} for value in values_of(case, key))
+        if any(not rejection(case, option, earlier) for option in options):
+            return True
+    return False
+
+
 def checked_witness(case: Case, answers: Answers) -> RunViolation | None:
     """Mark some answers, and check the finding against a checker that is told where each answer ends."""
     result = marked(case, answers)
     if result.correct:
         return None
     (witness,) = result.violations
-    first, lines = rejection(case, answers, answers), {*witness.at_fault}
+    first, lines = rejection(case, answers, answers), {*witness_lines(case, witness)}
     if not result.differences:  # A get and the store after it may have shared their lines differently.
         assert first in lines, (case.name, witness)
         return witness
     context = case.name, witness
     assert witness.line == first == rejection(case, answers, lines), context
     assert not any(rejection(case, answers, lines - {line}) for line in lines), context
-    assert [row.line for row in result.differences] == sorted(lines), context
-    causes = {line for line in lines if len(lines) > 1 and not rejection(case, answers, answers.keys() - {line})}
-    assert named_lines(witness.message.partition("If the answer to ")[2].partition(" is ignored")[0]) == causes, context
+    assert [row.line for row in result.differences] == [*witness.lines] and lines >= {*witness.lines}, context
+    for line in witness.lines if len(lines) > 1 else ():
+        assert line == first or can_be_corrected(case, answers, line, first), context
     if is_long(case):
         shown = {line for line, _ in result.excerpt}
         omitted = [line for line, one in case.commands.items() if one.name == "stabilize" and line not in shown]
@@ -154,6 +219,6 @@ def test_witness_has_an_answer_that_the_bug_changed(bug: type[Plain], dense: int
         if witness := checked_witness(case, answers):
             assert witness.line, (case.name, witness)
             correct = answers_of(Plain(), case)
-            assert any(answers[line] != correct[line] for line in witness.at_fault), (case.name, witness)
+            assert any(answers[line] != correct[line] for line in witness_lines(case, witness)), (case.name, witness)
             if bug in CORRECT_SERVERS:
                 assert witness.kind not in OF_SERVERS or witness.is_conditional, (case.name, witness)

@@ -105,6 +105,8 @@ def test_fits_a_phone_and_is_accessible(tmp_path: Path, chromium: Any) -> None:
     path = page(tmp_path / "tests", "a:old\na:old\n")
     with opened(chromium, path, viewport={"width": 360, "height": 700}) as shown:
         assert shown.evaluate("document.documentElement.scrollWidth") <= 360
+        cross = shown.locator("svg text", has_text="✗ get 5 a").bounding_box()
+        assert cross["x"] + cross["width"] <= 360 and shown.get_by_text("Scroll the diagram").is_visible()
         assert [one["id"] for one in Axe().run(shown).response["violations"]] == []
 
 

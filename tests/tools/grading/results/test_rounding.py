@@ -8,6 +8,7 @@ from support.cases import case
 from support.grades import SCRIPT, grade, hand_in
 
 from tools.grading.judging.marking import Mark
+from tools.grading.results.feedback import render_pages
 from tools.grading.results.scoring import CaseResult, SubmissionResult
 
 
@@ -28,6 +29,14 @@ def test_passing_every_test_earns_the_total(tmp_path: Path, points: float) -> No
     (result,) = json.loads(done.stdout)["submissions"]
     assert (done.returncode, result["score"]) == (0, result["max_score"])
     assert [test["score"] for test in result["tests"]] == 3 * [points]  # Gradescope adds these up
+
+
+@pytest.mark.parametrize(
+    ("points", "gained", "shown"), [(2, 100, "0.67 of 2"), (1, 299, "0.9967 of 1"), (0.3333, 300, "0.3333 of 0.3333")]
+)
+def test_title_and_rows_of_a_page_round_alike(points: float, gained: int, shown: str) -> None:
+    (page,) = render_pages([submission((points, gained, 300))])
+    assert f"<h1>ann: {shown} points</h1>" in page and f"<td>{shown}</td>" in page
 
 
 def test_mark_at_the_threshold_is_not_under_it() -> None:
