@@ -93,7 +93,7 @@ def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
         assert score(variant, cases) == pytest.approx(100)
 
 
-@pytest.mark.long
+@pytest.mark.search
 @pytest.mark.parametrize("seed", range(2))
 def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> None:
     assignment(tmp_path, "--hidden", "10", "--seed", str(seed))
@@ -200,7 +200,9 @@ def pack_and_grade(homework: Path, program: str) -> subprocess.CompletedProcess[
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("program", [".", "..", "kvs"])
+@pytest.mark.parametrize(
+    "program", [".", pytest.param("..", marks=pytest.mark.search), pytest.param("kvs", marks=pytest.mark.search)]
+)
 def test_handout_packs_a_program_anywhere(tmp_path: Path, program: str) -> None:
     homework = hand_in(tmp_path / "course" / "homework", {"tests/one.txt": SCRIPT})
     folder = hand_in(homework / program, {"master.py": CORRECT, "design.pdf": os.urandom(200_000)})
@@ -229,7 +231,7 @@ def test_daadkvs_gets_full_marks(tmp_path: Path) -> None:
     assert marks(tmp_path / "tests", "--master", ROOT / "master.py")["master.py"]["score"] == 110
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_autograder_checks_the_guarantees(public_folder: Path) -> None:
     assignment(public_folder, "--hidden", "2", "--seed", "0")
     private = public_folder / "private-tests"

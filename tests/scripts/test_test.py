@@ -82,8 +82,8 @@ def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
     [
         ("main(Plain())", [], True),
         ("main(AlwaysErrDep())", [], False),
-        ("main(AlwaysErrDep())", ["--time=0.001"], True),
-        ("main(AlwaysErrDep())", ["--scripts=1"], True),
+        pytest.param("main(AlwaysErrDep())", ["--time=0.001"], True, marks=pytest.mark.search),
+        pytest.param("main(AlwaysErrDep())", ["--scripts=1"], True, marks=pytest.mark.search),
     ],
 )
 def test_random_scripts_run_if_the_tests_pass(tmp_path: Path, code: str, options: list[str], is_random: bool) -> None:
@@ -104,7 +104,7 @@ def test_crash_in_the_trivial_script_ends_the_search(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.glob("failures/*.txt")] == ["trivial-script.txt"]
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_pattern_grows_with_the_logs_of_later_tests(tmp_path: Path) -> None:
     code = """
 class Chatty(Plain):
@@ -128,7 +128,7 @@ def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     search(tmp_path, "suite/one.txt", "--shrink-time=0", status=0)
 
 
-@pytest.mark.long
+@pytest.mark.search
 @pytest.mark.parametrize(("lines", "readable"), [("[f'{k} = {v}' for k, v in items]", True), ("[dict(items)]", False)])
 def test_store_in_another_format_is_not_a_lost_write(tmp_path: Path, lines: str, readable: bool) -> None:
     code = f"""
@@ -193,7 +193,7 @@ def test_hang(tmp_path: Path) -> None:
     ("options", "cause"),
     [
         ((), "no_such_module"),
-        (("--master", "no-such-program"), "no-such-program"),
+        pytest.param(("--master", "no-such-program"), "no-such-program", marks=pytest.mark.search),
         (("--master", "master.py"), "./master.py"),
         (("--build", "exit 3"), "exit 3"),
         (("--pattern", "("), "not a regular expression"),
@@ -227,7 +227,13 @@ def test_progress_bar_moves_while_it_shrinks(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("signum", "status"), [(signal.SIGINT, 1), (signal.SIGTERM, 143), (signal.SIGHUP, 129), (signal.SIGKILL, -9)]
+    ("signum", "status"),
+    [
+        (signal.SIGINT, 1),
+        pytest.param(signal.SIGTERM, 143, marks=pytest.mark.search),
+        pytest.param(signal.SIGHUP, 129, marks=pytest.mark.search),
+        (signal.SIGKILL, -9),
+    ],
 )
 def test_stopped_search_has_saved_its_findings(tmp_path: Path, signum: signal.Signals, status: int) -> None:
     """The second test never ends."""
@@ -269,7 +275,7 @@ def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: 
     ("flags", "message", "hint"),
     [
         ("", "", "listening on port 7311."),
-        ("-E", "tcp :7311:", "listening on port 7311."),
+        pytest.param("-E", "tcp :7311:", "listening on port 7311.", marks=pytest.mark.search),
         ("-E", "", "is a server from an earlier run still listening?"),
     ],
 )
@@ -306,8 +312,8 @@ with socket.create_server(("127.0.0.1", 7311)):
         pytest.param("print('usage: master FILE')", 1, True, id="prints its usage"),
         pytest.param("import sys; sys.stdin.read()", 1, False, id="reads and prints nothing"),
         pytest.param("import sys; sys.stdin.read(); [][0]", 2, False, id="reads and fails"),
-        pytest.param("def f()", 2, False, id="syntax error"),
-        pytest.param("mian()", 2, False, id="typo"),
+        pytest.param("def f()", 2, False, id="syntax error", marks=pytest.mark.search),
+        pytest.param("mian()", 2, False, id="typo", marks=pytest.mark.search),
     ],
 )
 def test_hint_about_stdin(tmp_path: Path, code: str, status: int, is_hinted: bool) -> None:

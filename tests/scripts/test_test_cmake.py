@@ -97,16 +97,30 @@ IN_SOURCE = ["--build=make", "--master=src/master"]
 @pytest.mark.parametrize(
     ("mode", "name", "temporary", "by_hand", "options"),
     [
-        pytest.param("no-namespaces", "kvs", "tmp", "cmake . && make", IN_SOURCE, id="in the source folder"),
-        pytest.param("no-namespaces", "kvs", "tmp", MAKE, BUILDING_MASTER, id="built by --master"),
+        pytest.param(
+            "no-namespaces",
+            "kvs",
+            "tmp",
+            "cmake . && make",
+            IN_SOURCE,
+            id="in the source folder",
+            marks=pytest.mark.search,
+        ),
+        pytest.param(
+            "no-namespaces", "kvs", "tmp", MAKE, BUILDING_MASTER, id="built by --master", marks=pytest.mark.search
+        ),
         pytest.param("no-namespaces", "kvs", "tmp", LINKED, REBUILD, id="through a link"),
-        pytest.param("no-namespaces", "a course/my kvs", "tmp", MAKE, REBUILD, id="spaces"),
+        pytest.param("no-namespaces", "a course/my kvs", "tmp", MAKE, REBUILD, id="spaces", marks=pytest.mark.search),
         pytest.param("no-namespaces", "a course/my kvs", "tmp", NINJA, REBUILD, id="spaces, Ninja"),
         pytest.param("no-namespaces", "kvs", "my tmp", MAKE, REBUILD, id="space in TMPDIR"),
-        pytest.param("no-namespaces", "kvs", "my tmp", NINJA, REBUILD, id="space in TMPDIR, Ninja"),
+        pytest.param(
+            "no-namespaces", "kvs", "my tmp", NINJA, REBUILD, id="space in TMPDIR, Ninja", marks=pytest.mark.search
+        ),
         # In namespaces, the copy is at the project's own path, so none of CMake's files is rewritten.
         pytest.param("namespaces", "kvs", "tmp", LINKED, BUILDING_MASTER, id="namespaces, link, built by --master"),
-        pytest.param("namespaces", "a course/my kvs", "my tmp", NINJA, REBUILD, id="namespaces, spaces"),
+        pytest.param(
+            "namespaces", "a course/my kvs", "my tmp", NINJA, REBUILD, id="namespaces, spaces", marks=pytest.mark.search
+        ),
     ],
     indirect=["mode"],
 )
@@ -131,6 +145,7 @@ def publish(tmp_path: Path, version: str, files: dict[str, str]) -> None:
     shutil.make_archive(str(tmp_path / version), "tar", hand_in(tmp_path / version, files), "src/answer.h")
 
 
+@pytest.mark.search
 @pytest.mark.parametrize("by_hand", [MAKE, NINJA], ids=["make", "Ninja"])
 def test_namespaces_repeat_no_work(tmp_path: Path, by_hand: str) -> None:
     require_namespaces()
@@ -154,9 +169,9 @@ def test_failed_fetch_in_a_launcher_is_an_error(tmp_path: Path, mode: list[str])
 @pytest.mark.parametrize(
     ("mode", "folders"),
     [
-        pytest.param("no-namespaces", ["SOURCE"], id="sources"),
+        pytest.param("no-namespaces", ["SOURCE"], id="sources", marks=pytest.mark.search),
         pytest.param("no-namespaces", ["SOURCE", "BINARY", "SUBBUILD"], id="everything"),
-        pytest.param("namespaces", ["SOURCE", "BINARY", "SUBBUILD"], id="namespaces"),
+        pytest.param("namespaces", ["SOURCE", "BINARY", "SUBBUILD"], id="namespaces", marks=pytest.mark.search),
     ],
     indirect=["mode"],
 )

@@ -81,7 +81,14 @@ open(os.path.expanduser("~/data"), "x")"""
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("command", ["", "python3 master.py", "python3 master.py | cat"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "",
+        pytest.param("python3 master.py", marks=pytest.mark.search),
+        pytest.param("python3 master.py | cat", marks=pytest.mark.search),
+    ],
+)
 def test_our_packages_are_not_added(project: Path, tmp_path: Path, command: str) -> None:
     venv.create(tmp_path / "venv", symlinks=True)
     master(project, "from importlib.util import find_spec; assert not find_spec('rpyc')")
@@ -110,7 +117,7 @@ def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str])
     assert not (project / "data").exists()
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_program_built_next_to_the_folder(project: Path, mode: list[str]) -> None:
     hand_in(project.parent, {"bin/old": ""})
     hand_in(project, {"launcher": "#!/bin/sh\nexec python3 store.py\n"})

@@ -40,13 +40,13 @@ def failing_run(folder: Path, *options: str | Path, suite: bool = True) -> str:
     ("start", "settings", "options", "header"),
     [
         pytest.param(DURABLE + ERRORS + "#: points = 2\n", "", ["--shrink-time=600"], DURABLE, id="header"),
-        pytest.param("", "[tests.one]\ndurable = true", [], DURABLE, id="table"),
+        pytest.param("", "[tests.one]\ndurable = true", [], DURABLE, id="table", marks=pytest.mark.search),
         pytest.param(DURABLE, "[tests.durability]\ndurable = false", [], DURABLE, id="table of a namesake"),
-        pytest.param(OTHERS + DURABLE, "", [], OTHERS + DURABLE, id="several"),
+        pytest.param(OTHERS + DURABLE, "", [], OTHERS + DURABLE, id="several", marks=pytest.mark.search),
         pytest.param(DURABLE + ERRORS + "nonsense\n", "", [], DURABLE + ERRORS, id="errors"),
-        pytest.param(DURABLE + COMMENTS, "", [], DURABLE + COMMENTS, id="comments"),
-        pytest.param("", "[defaults]\ndurable = true", [], DURABLE, id="default"),
-        pytest.param("", "", ["--durable"], DURABLE, id="option"),
+        pytest.param(DURABLE + COMMENTS, "", [], DURABLE + COMMENTS, id="comments", marks=pytest.mark.search),
+        pytest.param("", "[defaults]\ndurable = true", [], DURABLE, id="default", marks=pytest.mark.search),
+        pytest.param("", "", ["--durable"], DURABLE, id="option", marks=pytest.mark.search),
     ],
 )
 def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: str, options: list, header: str) -> None:

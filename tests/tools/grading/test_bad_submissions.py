@@ -78,12 +78,13 @@ def assert_all_pass(tests: Path, bob: str, *options: str, **keywords) -> None:
     assert not [*tests.parent.glob("daadkvs-grade-*")]
 
 
-@pytest.mark.parametrize("length", [1, 255])
+@pytest.mark.parametrize("length", [pytest.param(1, marks=pytest.mark.search), 255])
 def test_program_nests_folders(length, tests):
     hand_in(tests.parent, {"bob/master.py": nesting("d" * length)})
     assert_all_pass(tests, "bob", wrapper=LOW_LIMIT)
 
 
+@pytest.mark.search
 def test_build_nests_folders(tests):
     hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting()})
     hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
@@ -101,7 +102,9 @@ def test_build_leaves_too_long_a_path(tests):
     assert [row["problem"] for row in rows][1:] == ["", problem, ""]
 
 
-@pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["default", "no namespaces"])
+@pytest.mark.parametrize(
+    "options", [[], pytest.param(["--no-namespaces"], marks=pytest.mark.search)], ids=["default", "no namespaces"]
+)
 def test_links_to_special_files(options, tests):
     bob = hand_in(tests.with_name("bob"), {"master": USES_LINKS})
     link_to(special_files(bob / "special"), bob)
@@ -121,6 +124,7 @@ def test_deep_archive(tests):
     assert_all_pass(tests, "bob.zip", wrapper=LOW_LIMIT)
 
 
+@pytest.mark.search
 def test_deep_folder(tests):
     bob = hand_in(tests.with_name("bob"), {"master.py": CORRECT})
     subprocess.run([sys.executable, "-c", nesting()], cwd=bob, check=True, stdout=subprocess.DEVNULL)
@@ -145,7 +149,17 @@ def test_upload_with_too_long_a_name(tests):
     assert done.stderr.startswith("error: bob: ")
 
 
-@pytest.mark.parametrize("obstacle", ["long name", "long name in a new folder", "NUL", "folder", "FIFO", "full disk"])
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        "long name",
+        pytest.param("long name in a new folder", marks=pytest.mark.search),
+        "NUL",
+        pytest.param("folder", marks=pytest.mark.search),
+        "FIFO",
+        pytest.param("full disk", marks=pytest.mark.search),
+    ],
+)
 def test_feedback_page_that_cannot_be_written(obstacle, tests):
     name = "x" * 300 if "long" in obstacle else "B\0b" if obstacle == "NUL" else "Bob"
     roster = f"submission,name\nann,Ann\nbob,{name}\ncat,Cat\n"
@@ -169,6 +183,7 @@ def test_feedback_folder_that_cannot_be_created(tests):
     assert (status, errors) == (2, f"error: {pages}: File name too long\n")
 
 
+@pytest.mark.search
 def test_replay_of_a_program_that_nests_folders(tests):
     bob = hand_in(tests.with_name("bob"), {"master.py": nesting(depth=1200)})
     command = [sys.executable, ROOT / "scripts" / "test.py", "--jobs=1", *tests.iterdir()]
@@ -177,7 +192,7 @@ def test_replay_of_a_program_that_nests_folders(tests):
     assert (done.returncode, done.stderr, sorted(os.listdir(tests))) == (0, b"", ["one.txt", "two.txt"])
 
 
-@pytest.mark.parametrize("place", [".", "$TMPDIR"])
+@pytest.mark.parametrize("place", [".", pytest.param("$TMPDIR", marks=pytest.mark.search)])
 def test_folder_that_cannot_be_removed(place, tests):
     """Nobody can remove a mount point. This one lasts as long as the wrapper's mount namespace."""
     require_namespaces()

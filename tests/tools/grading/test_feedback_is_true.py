@@ -321,7 +321,7 @@ def test_search_reports_and_shrinks_the_first_of_two_bugs(tmp_path: Path) -> Non
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("client_cache", ["true", "false"])
+@pytest.mark.parametrize("client_cache", ["true", pytest.param("false", marks=pytest.mark.search)])
 def test_cited_connections_suffice(tmp_path: Path, pytestconfig: pytest.Config, client_cache: str) -> None:
     """On random scripts. The excerpt of a long one shows every line that is cited."""
     scripts = islice(random_scripts(3), 1000 if pytestconfig.getoption("search") else 30)
@@ -378,7 +378,7 @@ def test_grade(tmp_path: Path, numbers: tuple[str, ...], check: str) -> None:
     ("check", "programs"),
     [
         ("guarantees", ["StaleReads", "RaisesOnBreak+IgnoresChild"]),
-        ("outputs", ["OneHop+RaisesOnBreak", "SegfaultsOnKill+InShell"]),
+        pytest.param("outputs", ["OneHop+RaisesOnBreak", "SegfaultsOnKill+InShell"], marks=pytest.mark.search),
     ],
     ids=CHECKS,
 )
@@ -391,11 +391,9 @@ def test_sandbox_gives_the_same_feedback(tmp_path: Path, check: str, programs: l
     assert in_sandbox == in_process
 
 
-@pytest.mark.long
+@pytest.mark.search
 @pytest.mark.parametrize("check", CHECKS)
 def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -> None:
-    if not pytestconfig.getoption("search"):
-        pytest.skip("not applicable without --search")
     listed = {*BUGS["guarantees"], *BUGS["outputs"], *MORE_BUGS}
     singles = sorted({bug for bugs in listed for bug in bugs.split("+")})
     singles.remove("ClientsFlushAtExit")  # With a crash, it can swap answers and leave every output well-formed.
@@ -406,7 +404,7 @@ def test_further_bugs(tmp_path: Path, pytestconfig: pytest.Config, check: str) -
     assert_none(fault for bugs in failing for fault in faults_of(bugs, suite, media[bugs]))
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_one_line_at_a_time(tmp_path: Path) -> None:
     suite = write_suite(tmp_path, ["04", "14"], "guarantees", "per_line = 0.001\n")
     assert_true(suite, graded(suite, [write_program(tmp_path, bugs) for bugs in ("EchoesPuts", "ExitsTooEarly")]))
@@ -426,7 +424,10 @@ def test_races_that_do_not_recur(tmp_path: Path, numbers: tuple[str, ...], check
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("bugs", "check"), [("ExitsTooEarly", "guarantees"), ("OneHop+SilentErrors", "outputs")])
+@pytest.mark.parametrize(
+    ("bugs", "check"),
+    [pytest.param("ExitsTooEarly", "guarantees", marks=pytest.mark.search), ("OneHop+SilentErrors", "outputs")],
+)
 def test_autograder(bugs: str, check: str, public_folder: Path) -> None:
     suite = write_suite(public_folder, ["08", "19"], check)
     results = gradescope(suite, write_program(public_folder, bugs))
@@ -436,7 +437,12 @@ def test_autograder(bugs: str, check: str, public_folder: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("bugs", "options"),
-    [("StaleReads", []), ("ClientsFlushAtExit", []), ("AbortsAfterBreak", []), ("StabilizePrintsStore", ["--strict"])],
+    [
+        ("StaleReads", []),
+        pytest.param("ClientsFlushAtExit", [], marks=pytest.mark.search),
+        pytest.param("AbortsAfterBreak", [], marks=pytest.mark.search),
+        pytest.param("StabilizePrintsStore", ["--strict"], marks=pytest.mark.search),
+    ],
 )
 def test_search(tmp_path: Path, pytestconfig: pytest.Config, bugs: str, options: list[str]) -> None:
     suite, program = write_suite(tmp_path, ["14", "19"], "guarantees"), write_program(tmp_path, bugs)

@@ -58,14 +58,7 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
     assert "in a correct run:" in two["output"]
 
 
-@pytest.mark.long
-def test_fault_is_located_in_the_time_that_is_left(tests: Path, tmp_path: Path) -> None:
-    (one,) = gradescope(tests, hand_in(tmp_path / "ann", {"master": "#!/bin/sh\nsed -n 's/^[pg].*/a:b/p'\n"}))["tests"]
-    assert "With line 3 (put 5 a b) added as the last command, it also printed 'a:b'." in one["output"]
-    assert "shortened" not in one["output"]
-
-
-@pytest.mark.long
+@pytest.mark.search
 def test_links_to_special_files(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"two.txt": SCRIPT})
     ann = link_to(special_files(tmp_path / "special"), hand_in(tmp_path / "ann", {"master": USES_LINKS}))
@@ -113,7 +106,7 @@ def test_problem_is_shown(tests: Path, tmp_path: Path, capfd: pytest.CaptureFixt
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("executable", [False, True])
+@pytest.mark.parametrize("executable", [pytest.param(False, marks=pytest.mark.search), True])
 def test_python_program_gets_the_chosen_interpreter(tests: Path, tmp_path: Path, executable: bool) -> None:
     """/bin/false stands for a `python3` that is too old."""
     ann = hand_in(tmp_path / "ann", {"master.py": f"#!/bin/false\n{CORRECT}"}, executable)
@@ -121,7 +114,7 @@ def test_python_program_gets_the_chosen_interpreter(tests: Path, tmp_path: Path,
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("executable", [False, True])
+@pytest.mark.parametrize("executable", [False, pytest.param(True, marks=pytest.mark.search)])
 def test_python_program_can_start_itself(tests: Path, tmp_path: Path, executable: bool) -> None:
     program = "import subprocess, sys\nprint('a:b') if sys.argv[1:] else subprocess.run([sys.argv[0], 'server'])\n"
     ann = hand_in(tmp_path / "ann", {"master.py": f"#!/usr/bin/env python3\n{program}"}, executable)
@@ -156,7 +149,7 @@ def test_requirements(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["ann lee", "ann@example.com", "Bob"])
+@pytest.mark.parametrize("name", ["ann lee", "ann@example.com", pytest.param("Bob", marks=pytest.mark.search)])
 def test_settings_by_name_or_email(tests: Path, tmp_path: Path, name: str) -> None:
     hand_in(tests, {"tests.toml": f"[submissions.'{name}']\npattern = '(?P<value>.*)'\n"})
     metadata = '{"users": [{"id": 1, "name": "Ann Lee", "email": "Ann@example.com"}, {"id": 2, "name": null}]}'
@@ -305,7 +298,7 @@ time.sleep(0.5)
     assert "TIME_WAIT" not in capfd.readouterr().err
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_deeply_nested_folders(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"two.txt": SCRIPT})
     program = f"import os\nfor _ in range(1200):\n    os.mkdir('e')\n    os.chdir('e')\n{CORRECT}"

@@ -99,10 +99,10 @@ def interpreter(root: Path) -> str:
 @pytest.mark.parametrize(
     ("ubuntu", "ppa", "python"),
     [
-        pytest.param(["python3.14", "python3.15"], [], "python3.15", id="both in Ubuntu"),
+        pytest.param(["python3.14", "python3.15"], [], "python3.15", id="both in Ubuntu", marks=pytest.mark.search),
         pytest.param(["python3.14"], ["python3.15"], "python3.14", id="no PPA without need"),
         pytest.param([], ["python3.14", "python3.15"], "python3.15", id="both in the PPA"),
-        pytest.param([], ["python3.14"], "python3.14", id="the older in the PPA"),
+        pytest.param([], ["python3.14"], "python3.14", id="the older in the PPA", marks=pytest.mark.search),
     ],
 )
 def test_installs_one_python(tmp_path: Path, ubuntu: list[str], ppa: list[str], python: str) -> None:

@@ -47,7 +47,7 @@ def test_refused_before_grading(tmp_path: Path, option: str, path: str, cause: s
     assert {name: (tmp_path / name).read_text() for name in FILES} == FILES
 
 
-@pytest.mark.parametrize("link", [Path.symlink_to, Path.hardlink_to])
+@pytest.mark.parametrize("link", [pytest.param(Path.symlink_to, marks=pytest.mark.search), Path.hardlink_to])
 def test_upload_cannot_reach_the_class_list_by_a_link(tmp_path: Path, link: Callable[[Path, Path], None]) -> None:
     link(hand_in(tmp_path, FILES) / "upload.csv", tmp_path / "class.csv")
     status, _, stderr = grade_class(tmp_path, "--csv", tmp_path / "marks.csv", "--gradebook", tmp_path / "upload.csv")

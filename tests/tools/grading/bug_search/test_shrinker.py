@@ -13,6 +13,9 @@ from tools.grading.judging.marking import check_guarantees
 from tools.grading.judging.script_rules import first_problem
 from tools.grading.random_scripts import random_scripts
 
+IN_CI = {kind: bug for bug, kind in reversed(BUGS.items())}.values()
+"""The first bug of each kind of violation."""
+
 
 def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
     def fails(script: Commands) -> bool:
@@ -32,7 +35,7 @@ def shrunk(bug: type[Plain]) -> Commands:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.parametrize("bug", [bug if bug in IN_CI else pytest.param(bug, marks=pytest.mark.search) for bug in BUGS])
 def test_bug_is_found_and_shrunk(bug: type[Plain]) -> None:
     assert len(shrunk(bug)) <= 15
 

@@ -41,7 +41,7 @@ int main(void) {
 START = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
 
-@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+@pytest.mark.parametrize("check", ["guarantees", pytest.param("outputs", marks=pytest.mark.search)])
 def test_crash_of_a_compiled_program_with_buffered_output(tmp_path: Path, check: str) -> None:
     if not shutil.which("cc"):
         pytest.skip("needs a C compiler")

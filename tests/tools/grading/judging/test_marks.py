@@ -105,7 +105,7 @@ def test_marks_of_processes(tmp_path: Path) -> None:
     assert_marks(Random(0).sample(NEED_A_PROCESS, len(NEED_A_PROCESS)), tmp_path, "--jobs", "7")
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_marks_are_independent_of_order_jobs_and_reruns(tmp_path: Path) -> None:
     assert_marks(TERMINATING[::8], tmp_path, "--jobs", "1", visibility="visible")
 
@@ -115,7 +115,7 @@ def test_hanging_programs(tmp_path: Path) -> None:
     assert_marks(HANGING, tmp_path, "--jobs", "16", "--timeout", "5")
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_daadkvs_passes_with_fast_gossip(tmp_path: Path) -> None:
     command = f"{ROOT / 'master.py'} --gossip-interval 0.001 --no-pipeline"
     done = grade(FOLDER / "scripts", "--master", command, "--per-line", "0.01")

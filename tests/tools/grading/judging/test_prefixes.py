@@ -30,7 +30,7 @@ def located(result: Mark) -> list[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("bug", [NoReadYourWrites, NoMultiHop])
+@pytest.mark.parametrize("bug", [pytest.param(NoReadYourWrites, marks=pytest.mark.search), NoMultiHop])
 def test_violations_keep_their_findings(bug: type[Plain]) -> None:
     for case in ready_made():
         program = FaultyProgram(answers_of(bug(), case))

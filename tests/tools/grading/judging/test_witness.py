@@ -195,7 +195,7 @@ def altered(case: Case, answers: Answers, rng: Random) -> Iterator[tuple[int, An
         yield line, answers | {line: answer}
 
 
-@pytest.mark.parametrize(("dense", "count"), [(1, 3), pytest.param(8, 12, marks=pytest.mark.long)])
+@pytest.mark.parametrize(("dense", "count"), [(1, 3), pytest.param(8, 12, marks=pytest.mark.search)])
 def test_witness_has_the_altered_answer(dense: int, count: int) -> None:
     for case in guarantee_tests(dense, "altered"):
         outputs = altered(case, answers_of(Plain(), case), Random(case.name))
@@ -207,7 +207,11 @@ def test_witness_has_the_altered_answer(dense: int, count: int) -> None:
 
 @pytest.mark.parametrize(
     ("bug", "dense"),
-    [(StaleReads, 1), *(pytest.param(bug, 8, marks=pytest.mark.long) for bug in (StaleReads, *BUGS))],
+    [
+        (StaleReads, 1),
+        *(pytest.param(bug, 1, marks=pytest.mark.long) for bug in BUGS),
+        *(pytest.param(bug, 8, marks=pytest.mark.search) for bug in (StaleReads, *BUGS)),
+    ],
     ids=lambda value: getattr(value, "__name__", None),
 )
 def test_witness_has_an_answer_that_the_bug_changed(bug: type[Plain], dense: int) -> None:

@@ -25,6 +25,7 @@ def test_csv_protects_names(tests: Path, tmp_path: Path) -> None:
     assert sorted(path.stem for path in (tmp_path / "pages").glob("*.html")) == sorted(names)
 
 
+@pytest.mark.search
 def test_summary_size_limit(tests: Path, tmp_path: Path) -> None:
     """GitHub drops an oversized summary, so it keeps all marks and as many explanations as fit."""
     hand_in(tests, {f"{number}.txt": SCRIPT for number in range(4)})

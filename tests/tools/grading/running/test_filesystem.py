@@ -49,7 +49,7 @@ def test_writes_are_discarded(tests: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can change the user")
-@pytest.mark.parametrize("mode", [0o755, 0o711], ids=oct)
+@pytest.mark.parametrize("mode", [pytest.param(0o755, marks=pytest.mark.search), 0o711], ids=oct)
 def test_home_of_ordinary_user(tests: Path, tmp_path: Path, mode: int) -> None:
     home = hand_in(tmp_path / "disk" / "staff" / "teacher", {})
     os.chown(home, 54321, 54321)
@@ -96,7 +96,11 @@ def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: boo
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("rule", ["", "build = './master'", "master = 'sh -c ./master'"], ids=["run", "build", "shell"])
+@pytest.mark.parametrize(
+    "rule",
+    ["", "build = './master'", pytest.param("master = 'sh -c ./master'", marks=pytest.mark.search)],
+    ids=["run", "build", "shell"],
+)
 def test_noexec_temporary_folder(tests: Path, tmp_path: Path, rule: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\n{rule}\n"})
     wrapper = machine(tmp_path, "mkdir noexec; mount -t tmpfs -o noexec tmpfs noexec; export TMPDIR=$PWD/noexec")
@@ -180,7 +184,11 @@ public class Master {
 
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("javac"), reason="needs Java")
-@pytest.mark.parametrize("options", [["java Master rmi"], ["java Master", "--no-namespaces"]], ids=["rmi", "fallback"])
+@pytest.mark.parametrize(
+    "options",
+    [["java Master rmi"], pytest.param(["java Master", "--no-namespaces"], marks=pytest.mark.search)],
+    ids=["rmi", "fallback"],
+)
 def test_java_home_folder_and_rmi(tests: Path, tmp_path: Path, options: list[str]) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'javac -J-XX:TieredStopAtLevel=1 *.java'\nruns = 2\n"})
     ann = hand_in(tmp_path / "ann", {"src/Master.java": JAVA, "README": "text"})

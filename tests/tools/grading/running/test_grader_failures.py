@@ -86,7 +86,7 @@ def test_room_for_one_copy_is_enough(tests: Path, tmp_path: Path) -> None:
     assert "one at a time, because the temporary folder" in done.stdout
 
 
-@pytest.mark.parametrize("limit", ["size=5M", "nr_inodes=3"])
+@pytest.mark.parametrize("limit", ["size=5M", pytest.param("nr_inodes=3", marks=pytest.mark.search)])
 def test_search_reports_no_violation(tmp_path: Path, limit: str) -> None:
     ann = hand_in(tmp_path, TOO_LARGE["working copy"][1]) / "ann"
     command = [*small_disk(tmp_path, limit), sys.executable, str(ROOT / "scripts" / "test.py")]
@@ -152,7 +152,7 @@ def run_changed(folder: Path, place: str, statement: str, tool: str, *options: s
 @pytest.mark.parametrize(
     ("place", "command"),
     [
-        ("trial", "grade ../tests --master ../copy/master.py"),
+        pytest.param("trial", "grade ../tests --master ../copy/master.py", marks=pytest.mark.search),
         ("program", "grade ../tests --submissions ../submission --jobs 1"),
         ("init", "test --jobs 1"),
     ],
@@ -166,8 +166,20 @@ def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Pat
     ("file", "line", "error", "reason"),
     [
         ("launch.py", "    if program.entry_point is None:", "OSError('own text')", "own text"),
-        ("workers.py", "        ours, theirs = socket.socketpair()", "OSError('own text')", "own text"),
-        ("workspace.py", "        self._home.reset(self._home_template)\n        self._c", "OSError('own')", "own"),
+        pytest.param(
+            "workers.py",
+            "        ours, theirs = socket.socketpair()",
+            "OSError('own text')",
+            "own text",
+            marks=pytest.mark.search,
+        ),
+        pytest.param(
+            "workspace.py",
+            "        self._home.reset(self._home_template)\n        self._c",
+            "OSError('own')",
+            "own",
+            marks=pytest.mark.search,
+        ),
         ("workspace.py", "        variables = self._inherited |", "OSError(5, 'own', '/a/b')", "/a/b: own"),
     ],
 )
@@ -208,9 +220,9 @@ def test_no_signal_or_status_looks_like_a_bug(target: str) -> None:
 @pytest.mark.parametrize(
     ("file", "line"),
     [
-        ("intake/submissions.py", "    program, *arguments = submission.command"),
+        pytest.param("intake/submissions.py", "    program, *arguments = submission.command", marks=pytest.mark.search),
         ("judging/marking.py", "    advice = [run.hint] if run.hint else []"),
-        ("results/reporters.py", "    width = max("),
+        pytest.param("results/reporters.py", "    width = max(", marks=pytest.mark.search),
     ],
     ids=["intake", "marking", "results"],
 )
@@ -223,6 +235,7 @@ def test_bug_names_the_submission(file: str, line: str, tests: Path, tmp_path: P
     assert (done.returncode, "\nerror: ann: a bug in Daadkvs" in done.stderr) == (2, True), done
 
 
+@pytest.mark.search
 def test_bug_in_the_packed_sandbox(tests: Path, tmp_path: Path) -> None:
     run_changed(tmp_path, "program", "1 / 0", "autograder", str(tests), "-o", "../packed.zip")
     with zipfile.ZipFile(tmp_path / "packed.zip") as packed:
@@ -233,7 +246,9 @@ def test_bug_in_the_packed_sandbox(tests: Path, tmp_path: Path) -> None:
     assert "a bug in Daadkvs" in json.loads((tmp_path / "results" / "results.json").read_text())["output"]
 
 
-@pytest.mark.parametrize("statement", ["os.close(-1)", "os.kill(os.getpid(), signal.SIGSYS)"])
+@pytest.mark.parametrize(
+    "statement", [pytest.param("os.close(-1)", marks=pytest.mark.search), "os.kill(os.getpid(), signal.SIGSYS)"]
+)
 def test_refused_trial_means_no_namespaces(statement: str, tests: Path, tmp_path: Path) -> None:
     done = run_changed(tmp_path, "trial", statement, "grade", str(tests), "--master=./master", "--fail-under=100")
     assert (done.returncode, done.stderr, "the runs shared" in done.stdout) == (0, "", True)

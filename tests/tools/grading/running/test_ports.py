@@ -70,7 +70,8 @@ def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", scripts)
 
 
-def test_marks_are_equal_with_and_without_namespaces_in_any_order(tests: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("step", [1, pytest.param(-1, marks=pytest.mark.search)], ids=["forwards", "backwards"])
+def test_marks_are_equal_with_and_without_namespaces_in_any_order(tests: Path, tmp_path: Path, step: int) -> None:
     submissions = {
         "reuses": {"master.py": store(reuse=True)},
         "forgets": {"master.py": store()},
@@ -84,11 +85,10 @@ def test_marks_are_equal_with_and_without_namespaces_in_any_order(tests: Path, t
     folders = [hand_in(tmp_path / "in" / name, files) for name, files in submissions.items()]
     expected = dict.fromkeys(submissions, 2) | {"reuses": 3}
     assert scores(tests, "--submissions", *folders, wrapper=own_network()) == expected
-    for order in (folders, folders[::-1]):
-        done = grade(tests, "--submissions", *order, "--no-namespaces", "--csv", "-", wrapper=own_network())
-        assert "TIME_WAIT" not in done.stderr
-        rows = [line.split(",") for line in done.stdout.splitlines()]
-        assert {row[0]: float(row[1]) for row in rows if row[0] in expected} == expected
+    done = grade(tests, "--submissions", *folders[::step], "--no-namespaces", "--csv", "-", wrapper=own_network())
+    assert "TIME_WAIT" not in done.stderr
+    rows = [line.split(",") for line in done.stdout.splitlines()]
+    assert {row[0]: float(row[1]) for row in rows if row[0] in expected} == expected
 
 
 def test_connections_from_the_shell_are_removed(tests: Path, tmp_path: Path) -> None:
@@ -128,7 +128,7 @@ def test_udp_port_is_unknown(tests: Path, tmp_path: Path) -> None:
     assert is_unknown == {"udp": True, "udp4": True, "capitals": True, "both": True, "tcp": False}, done.stdout
 
 
-@pytest.mark.parametrize("address", ["127.0.0.2", "::"])
+@pytest.mark.parametrize("address", [pytest.param("127.0.0.2", marks=pytest.mark.search), "::"])
 def test_listener_at_another_address_is_no_obstacle(tests: Path, tmp_path: Path, address: str) -> None:
     """The listener on :: accepts only IPv6."""
     if address == "::" and not socket.has_dualstack_ipv6():

@@ -40,7 +40,9 @@ def test_needed_files_under_tmp(tests: Path, tmp_path: Path, how: str) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("wrapped", [False, True], ids=["direct", "wrapper in the course folder"])
+@pytest.mark.parametrize(
+    "wrapped", [pytest.param(False, marks=pytest.mark.search), True], ids=["direct", "wrapper in the course folder"]
+)
 def test_course_files_are_hidden(tests: Path, tmp_path: Path, wrapped: bool) -> None:
     require_namespaces()
     program = f"""\
@@ -101,7 +103,7 @@ def test_paths_in_the_settings(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("system", ["/opt", "/usr/src", "/usr/local"])
+@pytest.mark.parametrize("system", ["/opt", pytest.param("/usr/src", marks=pytest.mark.search), "/usr/local"])
 def test_course_in_a_system_folder(tmp_path: Path, system: str) -> None:
     require_namespaces()
     python = Path(sys.base_prefix).resolve()
