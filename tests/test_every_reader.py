@@ -264,14 +264,14 @@ def test_versions_is_refused_where_output_is_predicted(reader, reason, with_vers
 
 
 @pytest.mark.long
-def test_play_refuses_only_the_line_with_versions(with_versions):
+def test_play_runs_versions(with_versions):
     (temporary := with_versions.with_name("t")).mkdir()
     with played(temporary, str(with_versions)) as process:
         for _ in range(2):
             process.until_done()
             process.post("go-on")
         entries = process.until_done()
-    assert entries[3]["error"].startswith("versions: this tool can't run it as a line of a script")
+    assert entries[3]["store"] == [["k", "v"]]
     assert entries[5]["answer"] == "v"
 
 

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from typing import Any
 
-from base.formats.commands import UnsupportedCommandError, is_command_name
+from base.formats.commands import Command, UnsupportedCommandError, is_command_name
 from base.system.display import printable
 from base.system.text import NotTextError, clean, is_blank_or_comment
 from control.language import grammar
@@ -107,7 +107,7 @@ class PlayApi:
             case "/saved":
                 self.script.mark_saved(int(request["edition"]))
             case "/restore-lesson":
-                self.script.restore_lesson(max(0, int(request["place"])), _line_count(request.get("answer")))
+                self.script.restore_lesson(max(0, int(request["place"])), _line_count(request.get("answer")) or 0)
             case "/go-back":
                 self.script.go_back(max(0, int(request["lines"])))
             case "/gossip":
@@ -128,10 +128,12 @@ class PlayApi:
 
     def _insert(self, request: Any) -> None:
         lines = _validate_all(request["lines"])
+        shown = request.get("shown_pulls")
+        pulls = None if shown is None else [(int(source), int(target)) for source, target in shown]
         if (back_to := _line_count(request.get("back_to"))) is not None:
-            self.script.insert_earlier(lines, back_to)
+            self.script.insert_earlier(lines, back_to, pulls)
         else:
-            self.script.insert(lines, _line_count(request.get("after")))
+            self.script.insert(lines, _line_count(request.get("after")), pulls)
 
     def _save(self, token: str) -> Json:
         saved = self.script.save(token)
@@ -193,7 +195,7 @@ def _script_lines(data: bytes) -> list[str]:
     lines = _split(data)
     for number, line in enumerate(lines, 1):
         with suppress(grammar.CommandError):
-            if (command := grammar.parse(line.encode())) is not None:
+            if isinstance(command := grammar.parse_script_line(line.encode()), Command):
                 command.check_known(f"line {number}")
     return lines
 
@@ -216,7 +218,7 @@ def _validate_all(texts: list[str]) -> list[str]:
 def _validate(line: str) -> None:
     """Raise InputError or UnsupportedCommandError for an invalid line, which keeps typos out of the script."""
     try:
-        if (command := grammar.parse(line.encode())) is not None:
+        if isinstance(command := grammar.parse_script_line(line.encode()), Command):
             command.check_known(where="")
     except grammar.CommandError as error:
         name = line.partition(" ")[0]

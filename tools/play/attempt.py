@@ -13,6 +13,7 @@ from control.language import grammar
 from node.protocol.shaping import Shape
 from router import find_partitions
 from tools.play.entries import Clock, ClusterChange, Entry
+from tools.play.lessons import counts_as_change
 from tools.play.live_cluster import held_versions
 
 
@@ -120,8 +121,8 @@ class Attempt:
 
     def __init__(self, entries: Sequence[Entry]) -> None:
         """Follow the executed entries of a script."""
-        self.commands = {line: entry for line, entry in enumerate(entries, 1) if entry["type"] != "skipped"}
-        """The entry of each line that has a command, successful or not."""
+        self.commands = {line: entry for line, entry in enumerate(entries, 1) if counts_as_change(entry["plain"])}
+        """The entry of each line that has a command other than `versions`, successful or not."""
         self.steps = [Step(0, 0, ClusterState(), [])]
         self._clocks: dict[int, Clock] = {}
         self._arrivals: dict[int, dict[int, Step]] = defaultdict(dict)
@@ -184,6 +185,8 @@ class Attempt:
 
 
 def _with_command(step: Step, entry: Entry) -> Step:
+    if entry["f"] == "versions":
+        return step
     return replace(
         step,
         name=entry["f"],

@@ -10,7 +10,10 @@ from tools.play.outline import LessonStep
 
 
 def outdated_steps(lesson: LessonVersion, steps: Sequence[LessonStep]) -> dict[int, OutdatedAnswer]:
-    """Return the outdated answer of each step by index. A step without answers follows the next, or the last."""
+    """Return the outdated answer of each step by index. A step without answers follows the next, or the last.
+
+    An outdated ending affects the steps after the last answer, or else that answer's step, which shows its text.
+    """
     found: dict[int, OutdatedAnswer] = {}
     for index, step in enumerate(steps if lesson.outdated else ()):
         later = [line for line in lesson.bases if index == 0 or line > step["commands"][0]] or [max(lesson.bases)]
@@ -18,6 +21,10 @@ def outdated_steps(lesson: LessonVersion, steps: Sequence[LessonStep]) -> dict[i
         if answers := [line for line in later if line < end and line in lesson.outdated]:
             answer = max(answers, key=lesson.can_restore)
             found[index] = {"line": answer, "can_restore": lesson.can_restore(answer)}
+    if lesson.is_ending_outdated:
+        for index, step in enumerate(steps):
+            if step["commands"][-1] > lesson.last_answer or step is steps[-1]:
+                found[index] = {"line": lesson.last_answer, "can_restore": True}
     return found
 
 

@@ -17,6 +17,12 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 Clock = dict[str, int]
 """A counter for each replica."""
 
+Pulls = list[tuple[int, int]]
+"""The source and the target of each of some background pulls."""
+
+Rewriting = Literal["open", "edit"]
+"""An edit that brings another lesson counts as opening it."""
+
 DeviationCause = Literal["gossip", "failure", "disk"]
 """Why a run differs from that of its lesson, apart from its commands."""
 
@@ -87,7 +93,7 @@ class LineResult(TypedDict, total=False):
     """The outcome of a line. The fields up to `error` are those of the master's JSON mode."""
 
     type: str
-    f: CommandName
+    f: CommandName | Literal["versions"]
     ids: list[int]
     key: str
     server: int
@@ -100,7 +106,7 @@ class LineResult(TypedDict, total=False):
     length: int
     """The true length of `value` or `answer`, if that is only its start."""
     store: list[list[str]]
-    """What a printStore printed, as pairs of a key and the start of its value."""
+    """What a printStore or `versions` listed, as pairs of a key and the start of a value."""
     lengths: dict[int, int]
     """The true length of each value that is cut short, by its position in `store`."""
     digest: str
@@ -112,8 +118,8 @@ class LineResult(TypedDict, total=False):
 class LineMemory(TypedDict, total=False):
     """What a line keeps when the script is replayed in a new cluster."""
 
-    pulls: list[tuple[int, int]]
-    """The source and the target of each background pull before the next command."""
+    pulls: Pulls
+    """Those before the next command."""
     gossip: GossipMode
     """The mode in which the line first ran."""
     output: LineResult
@@ -130,7 +136,7 @@ class Entry(LineResult):
     plain: str
     """Its usual spelling, by which the page recognizes it."""
     in_lesson: bool
-    """Whether it came with a lesson or its editor. The page steps through those lines; no warning depends on this."""
+    """Whether it is one of a lesson's own lines (see answers.py). The page steps through those."""
     state: int
     changes: list[ClusterChange]
     """The first happened while the line ran, and any others before the next line began."""
@@ -142,7 +148,7 @@ class Entry(LineResult):
 
 
 class OutdatedAnswer(TypedDict):
-    """An answer that was written for other commands than those before it (see answers.py)."""
+    """An answer that was written for other commands, or the start of such an ending (see answers.py)."""
 
     line: int
     can_restore: bool
@@ -166,8 +172,8 @@ class ScriptUpdate(TypedDict):
     can_undo: bool
     can_redo: bool
     unsaved: bool
-    rewritten: bool
-    """Whether the latest change was Open or Edit."""
+    rewritten: Rewriting | None
+    """How the latest change has replaced the script, if it has."""
     inserted: int | None
     """If the latest change was a command, the index of its first line."""
     branch: int | None
@@ -209,6 +215,8 @@ class SavedScript(TypedDict):
     """Why the file could not be checked; empty if it was."""
     unfinished: int | None
     """The number of the first command that had been started or queued, but had no output to compare yet."""
+    warned: list[int]
+    """The indexes of the steps that have a warning when a lesson's file is opened."""
 
 
 class SaveReply(SavedScript):

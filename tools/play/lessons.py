@@ -181,7 +181,8 @@ def first_stop(lines: Sequence[str]) -> int:
     names = {
         index: grammar.leading_command(line.encode()) for index, line in enumerate(lines[:stop]) if is_command(line)
     }
-    if stop < len(lines) and not has_answer(lines[:stop]) and {"get", "printStore"}.isdisjoint(names.values()):
+    has_output = not {"get", "printStore", "versions"}.isdisjoint(names.values())
+    if stop < len(lines) and not has_answer(lines[:stop]) and not has_output:
         return stop
     others = (index for index, name in names.items() if name not in ("joinServer", "joinClient"))
     return next(others, max(names, default=stop))
@@ -229,6 +230,11 @@ def is_command(line: str) -> bool:
     return not is_blank_or_comment(line.encode())
 
 
+def counts_as_change(line: str) -> bool:
+    """Return whether a line counts as a change in a lesson or an exercise, as every command but `versions` does."""
+    return is_command(line) and grammar.leading_command(line.encode()) != "versions"
+
+
 def comment_in(line: str) -> str:
     """Return a comment without the whitespace around it, or "" for any other line."""
     text = stripped(line.encode()) if "#" in line else b""
@@ -242,8 +248,9 @@ def plain(line: str) -> str:
 
 
 def parse_command(line: str) -> Command | None:
-    """Return the command in a line, or None if it has no valid one."""
+    """Return the command in a line, which may be `versions`, or None if it has no valid one."""
     try:
-        return grammar.parse(line.encode())
+        parsed = grammar.parse_script_line(line.encode())
     except grammar.CommandError:
         return None
+    return parsed.to_command() if isinstance(parsed, grammar.Inspection) else parsed

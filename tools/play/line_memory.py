@@ -1,5 +1,6 @@
 """Keeps what each line remembers (`LineMemory` in entries.py) up to date through replays and edits."""
 
+from collections import deque
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 from typing import cast
@@ -34,6 +35,25 @@ def needs_gossip(entry: Entry) -> bool:
     """Return whether a line's replay needs a cluster with gossip: to repeat its pulls, or to explain a get alike."""
     memory = entry["memory"]
     return has_run_with_gossip(memory) if entry["plain"].startswith("get ") else bool(memory.get("pulls"))
+
+
+def gossip_lines(memory: LineMemory) -> list[str]:
+    """Return the commands that repeat the pulls after a line."""
+    return [f"gossip {source} {target}" for source, target in memory.get("pulls", ())]
+
+
+def with_gossip_lines(entries: Sequence[Entry], lines: Sequence[str]) -> list[str]:
+    """Return the *lines* that replace the *entries*, with the `gossip_lines` of each command.
+
+    From the first command that is gone, this may be another script, so it gets no more.
+    """
+    commands = deque(entry for entry in entries if lessons.is_command(entry["text"]))
+    result = []
+    for line in lines:
+        result.append(line)
+        if commands and lessons.plain(line) == commands[0]["plain"]:
+            result += gossip_lines(commands.popleft()["memory"])
+    return result
 
 
 def after_edit(entries: Sequence[Entry], lines: Sequence[str]) -> list[LineMemory]:

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, cast
 
 from tools.play import lessons, line_memory
-from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineMemory, LineResult
+from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineMemory, LineResult, Pulls
 from tools.play.gossip_mode import GossipMode
 from tools.play.live_cluster import PlayRun
 
@@ -126,6 +126,18 @@ class LineQueue:
             self._restart(start)
         self.entries[start:end] = new
         self._release(released)
+
+    def keep_only_pulls(self, pulls: Pulls, count: int) -> None:
+        """Replay the first *count* lines, whose last command is then followed only by those of its pulls."""
+        lines = self.lines()
+        for index in reversed(range(min(count, self.released))):
+            if lessons.is_command(lines[index].text):
+                memory = self.entries[index]["memory"].copy()  # Undo needs the old one
+                memory["pulls"] = [pull for pull in memory.get("pulls", ()) if pull in pulls]
+                lines[index] = lines[index]._replace(memory=memory)
+                break
+        self.replace_all(lines, self.released)
+        self.replayed = min(count, self.released)
 
     def treat_as_replay(self) -> None:
         """Have gossip wait until the lines, none of which has started, are done, as if they had run with it before."""

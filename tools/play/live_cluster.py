@@ -28,6 +28,8 @@ MAX_ROUND_POLLS = 5
 MAX_GOSSIP_SECONDS = 60.0
 """How long a lesson waits for gossip, which a user's slow links could delay for much longer."""
 
+WHY_IN_SCRIPT = "why can't be a line of a script; type it in the command field"
+
 Json = dict[str, Any]
 """An object of the master's JSON mode."""
 
@@ -74,6 +76,8 @@ class LiveCluster:
         self._versions: dict[int, int] = {}
         """The line of the put for each timestamp."""
         self._timestamps: list[int] = []
+        self._puts: dict[int, str] = {}
+        """The text of the put for each timestamp."""
         self._starts: dict[int, list[int]] = defaultdict(list)
         """The lines that started each server."""
         self._stores: dict[int, dict[str, list[int]]] = defaultdict(dict)
@@ -89,7 +93,7 @@ class LiveCluster:
             "#\n" if "error" in result else f"{line}\n" for line, result in zip(lines, results, strict=True)
         )
         for answer in self._run.script(script, check=False):
-            results[answer.line - first] |= self._result(answer.line, answer.json)
+            results[answer.line - first] |= self._result(answer.line, lines[answer.line - first], answer.json)
         return results
 
     def set_replaying(self, is_replaying: bool, first_mode: GossipMode) -> ClusterChange:
@@ -149,19 +153,22 @@ class LiveCluster:
         links = self._reported_status.get("servers", {})
         return all(self._stores[server] == self._stores[other] for server in links for other in links[server] or ())
 
-    def _result(self, line: int, answer: Json) -> LineResult:
+    def _result(self, line: int, text: str, answer: Json) -> LineResult:
         copied = ("type", "f", "ids", "key", "server", "why", "error")
         result = cast("LineResult", {name: answer[name] for name in copied if name in answer})
         self._command_time = _milliseconds(answer["time"] - answer["took"] // 2)
+        if "versions" in answer:
+            answer = {**answer, "store": [[write["key"], self._value(write)] for write in answer["versions"]]}
         match answer:
             case {"f": "joinServer", "type": "ok", "ids": [server_id]}:
                 self._starts[server_id].append(line)
             case {"f": "put", "timestamp": timestamp}:
                 self._versions[timestamp] = line
                 self._timestamps.append(timestamp)
+                self._puts[timestamp] = text
                 self._writers.update([answer["server"]] if "server" in answer else ())
-            case {"value": text} | {"answer": text}:
-                result |= {"answer": text[:MAX_VALUE_LENGTH], **_length_of(text)}
+            case {"value": value} | {"answer": value}:
+                result |= {"answer": value[:MAX_VALUE_LENGTH], **_length_of(value)}
             case {"store": store}:
                 result["store"] = [[key, value[:MAX_VALUE_LENGTH]] for key, value in store]
                 if lengths := {at: len(value) for at, (_, value) in enumerate(store) if len(value) > MAX_VALUE_LENGTH}:
@@ -260,6 +267,11 @@ class LiveCluster:
     def _version(self, write: Json) -> int:
         return self._versions.get(write["timestamp"], 0)
 
+    def _value(self, write: Json) -> str:
+        """Return the value of a write. A client remembers only its timestamp."""
+        put = grammar.parse(self._puts.get(write["timestamp"], "").encode())
+        return put.value.decode() if put else ""
+
     def _clock(self, entries: list[list[int]]) -> Clock:
         return {self._replica(server_id, incarnation): counter for server_id, incarnation, counter in entries}
 
@@ -308,12 +320,13 @@ def _length_of(value: str) -> LineResult:
 def _parse(line: str) -> LineResult:
     """Return the part of a line's result that is known without executing it."""
     try:
-        command = grammar.parse(line.encode())
+        command = grammar.parse_script_line(line.encode())
     except grammar.CommandError as error:
-        return {"type": "error", "error": str(error)}
+        is_why = line.lower().split()[:1] == ["why"]
+        return {"type": "error", "error": WHY_IN_SCRIPT if is_why else str(error)}
     if command is None:
         return {"type": "skipped"}
-    if command.known_name != "put":
+    if isinstance(command, grammar.Inspection) or command.known_name != "put":
         return {}
     value = command.value.decode()
     return {"value": value[:MAX_VALUE_LENGTH], **_length_of(value)}

@@ -7,7 +7,8 @@ in the entries, the page rebuilds the state of the cluster after any line.
 Any thread may call the public methods. Only `updates`, `save` and `close` wait for the worker.
 """
 
-from collections.abc import Container, Sequence
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
 from itertools import count
 from uuid import uuid4
 
@@ -15,7 +16,7 @@ from daadkvs import DaadkvsError
 from node.protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import deviations, lesson_file, lessons, line_memory, saved_script
 from tools.play.answers import LessonVersion
-from tools.play.entries import DONE, Entry, SaveReply, ScriptUpdate
+from tools.play.entries import DONE, Entry, Pulls, Rewriting, SaveReply, ScriptUpdate
 from tools.play.gossip_mode import GossipMode
 from tools.play.lessons import HEADER
 from tools.play.line_queue import LineQueue, ScriptLine, has_events
@@ -48,7 +49,7 @@ class LiveScript:
         # ScriptUpdate describes these.
         self._edition = 0
         self._is_unsaved = False
-        self._is_rewritten = False
+        self._rewritten: Rewriting | None = None
         self._inserted: int | None = None
         self._branch: int | None = None
         self._scratch_clusters = ScratchClusters()
@@ -89,7 +90,7 @@ class LiveScript:
                 "can_undo": self._undo_stack.can_undo,
                 "can_redo": self._undo_stack.can_redo,
                 "unsaved": self._is_unsaved,
-                "rewritten": self._is_rewritten,
+                "rewritten": self._rewritten,
                 "inserted": self._inserted,
                 "branch": self._branch,
                 "deviations": deviations.of_run(lesson, queue.entries, queue.gossip),
@@ -147,7 +148,7 @@ class LiveScript:
 
         A file or a lesson keeps its line numbers, apart from the notes of lesson_file.py. Any other script gets a
         header that says how to run it. A file with that header already has its `gossip` lines, so background gossip
-        waits until they have run.
+        waits until they have run. If an edit turns a script into a lesson, its remembered pulls become such lines.
         """
         queue = self._queue
         with queue.changed:
@@ -156,14 +157,20 @@ class LiveScript:
                 lines = [self._header, *lines[1:]]
             elif not file_name and not lessons.is_lesson(lines):
                 lines = [self._header, *lines]
+            free_play = queue.entries if is_edit and not self._lesson.lines else []
+            lines = line_memory.with_gossip_lines(free_play, lines)
             self._begin_change()
-            lines, self._lesson, added = lesson_file.read(lines, self._lesson if is_edit else None)
+            self._lesson = lesson_file.read_edit(lines, self._lesson) if is_edit else lesson_file.read(lines)
+            lines = self._lesson.lines or lines
             self._source = ScriptSource(uuid4().hex, file_name, None if is_edit else self._lesson)
-            self._is_unsaved, self._is_rewritten = is_edit, True
+            self._is_unsaved, self._rewritten = is_edit, "open"
+            memories = line_memory.after_edit(free_play, lines)
+            for memory in memories:
+                memory.pop("pulls", None)  # they are lines now
             if queue.entries:
                 queue.clear()
             stop = lessons.first_stop(lines) if self._lesson.lines else len(lines)
-            queue.replace_all(self._script_lines(lines, added), stop)
+            queue.replace_all(self._marked(map(ScriptLine, lines, memories)), stop)
             if has_header and queue.gossip is GossipMode.ON:
                 queue.treat_as_replay()
 
@@ -174,28 +181,32 @@ class LiveScript:
         """
         queue = self._queue
         with queue.changed:
-            old, old_added = queue.texts(), self._added()
+            old, old_typed = queue.texts(), self._lesson.typed
             keeps_place = place is not None and lessons.is_lesson(lines)
             if keeps_place and not is_same_lesson(old, lines, queue.released):
                 self.open(lines, self.file_name, is_edit=True)
                 return
             if lines != old:
                 self._begin_change()
-            lines, lesson, added = lesson_file.read(lines, self._lesson)
-            added |= self._change_lesson(lesson)
+            self._lesson = lesson_file.read_edit(lines, self._lesson)
+            lines = self._lesson.lines or lines
             if place is None or not keeps_place:
                 stop = len(lines)
             elif is_at_question:
                 stop = stop_after_edit(old, lines, min(place, queue.released))
             else:
-                stop = stop_at_answer(old, lines, min(place, queue.released), old_added, added)
-            self._is_rewritten = True
-            queue.replace_all(self._script_lines(lines, added), stop)
+                stop = stop_at_answer(old, lines, min(place, queue.released), old_typed, self._lesson.typed)
+            self._rewritten = "edit"
+            memories = line_memory.after_edit(queue.entries, lines)
+            queue.replace_all(self._marked(map(ScriptLine, lines, memories)), stop)
             if keeps_place:
                 queue.replayed = queue.released
 
-    def insert(self, lines: Sequence[str], after: int | None = None) -> None:
-        """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
+    def insert(self, lines: Sequence[str], after: int | None = None, shown_pulls: Pulls | None = None) -> None:
+        """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines.
+
+        *shown_pulls* are those that the page has shown after the last remaining command, unless it has shown all.
+        """
         queue = self._queue
         with queue.changed:
             lines = lessons.as_added_to(queue.texts()[:after], lines)
@@ -203,49 +214,56 @@ class LiveScript:
                 self._begin_change()
                 self._branch = after
                 self._type(lines, after, len(queue.entries))
+                if shown_pulls is not None:
+                    queue.keep_only_pulls(shown_pulls, after)
             else:
                 if lines:
                     self._begin_change()
                 self._type(lines, queue.released, queue.released)
 
-    def insert_earlier(self, lines: Sequence[str], after: int) -> None:
-        """Go back to the first command that follows *after* lines, and execute *lines* ahead of it."""
+    def insert_earlier(self, lines: Sequence[str], after: int, shown_pulls: Pulls | None = None) -> None:
+        """Go back to the first command that follows *after* lines, and execute *lines* ahead of it (see `insert`)."""
         with self._queue.changed:
             lines = lessons.as_added_to(self.lines(), lines)
             self._begin_change()
             self.go_back(lessons.next_command(self.lines(), after))
             self._type(lines, self._queue.released, self._queue.released)
+            if shown_pulls is not None:
+                self._queue.keep_only_pulls(shown_pulls, after)
 
-    def restore_lesson(self, place: int, answer: int | None = None) -> None:
+    def restore_lesson(self, place: int, answer: int = 0) -> None:
         """Return to the run that the *answer* in a line describes, at the step that follows *place* lines.
 
         Any other script than a lesson stays as it is.
         """
         queue = self._queue
         with queue.changed:
-            old = queue.texts()
-            if not self._lesson.lines:
+            old, stored = self._lesson, self._source.stored
+            if not old.lines:
                 return
-            stops_gossip = "gossip" in deviations.of_run(self._lesson, queue.entries, queue.gossip)
+            stops_gossip = "gossip" in deviations.of_run(old, queue.entries, queue.gossip)
             self._begin_change(stops_gossip)
-            added = self._change_lesson(self._lesson.restored(answer))
-            lines = [*self._lesson.lines]
-            while len(lines) - 1 in added:  # they follow the last answer
-                lines.pop()
-            lesson = self._lesson = LessonVersion(lines, self._lesson.bases)
-            stored = self._source.stored
-            self._is_unsaved = not stored or (stored.lines, [*stored.outdated]) != (lines, [*lesson.outdated])
-            stop = stop_after_edit(old, lines, min(place, queue.released))
+            new = self._lesson = old.restored(answer)
+            self._is_unsaved = not stored or (stored.lines, [*stored.outdated]) != (new.lines, [*new.outdated])
+            own_place = bisect_left(old.own, min(place, queue.released))
+            stop = stop_after_edit([old.lines[line] for line in old.own], new.lines, own_place)
+            lines = self._marked(map(ScriptLine, new.lines))
             gossip = GossipMode.OFF if stops_gossip else None
-            self._show(self._version()._replace(lines=self._script_lines(lines, added), released=stop, gossip=gossip))
+            self._show(self._version()._replace(lines=lines, released=stop, gossip=gossip))
 
     def keep_changes(self) -> None:
-        """Make every answer of a lesson belong to the commands that precede it now."""
-        with self._queue.changed:
-            if self._lesson.outdated:
-                self._begin_change()
-                self._lesson = LessonVersion(self._lesson.lines)
-                self._queue.publish()
+        """Make all text of a lesson belong to the commands that it has now.
+
+        Typed commands thereby become the lesson's own. Those of a step that has not run then wait with that step.
+        """
+        queue = self._queue
+        with queue.changed:
+            if not self._lesson.has_warning:
+                return
+            self._begin_change()
+            self._lesson = self._lesson.accepted()
+            stop = max((stop for stop in self._stops() if stop <= queue.released), default=queue.released)
+            self._show(self._version()._replace(lines=self._marked(queue.lines()), released=stop))
 
     def undo(self) -> None:
         """Return to the script before the latest change, and to the place in it, if there was a change."""
@@ -265,8 +283,7 @@ class LiveScript:
         """Execute the next step of a lesson."""
         queue = self._queue
         with queue.changed:
-            starts = (step["commands"][0] for step in self._outline()["steps"])
-            stop = next((start for start in starts if start > queue.released), len(queue.entries))
+            stop = min((stop for stop in self._stops() if stop > queue.released), default=len(queue.entries))
             queue.splice(queue.released, queue.released, [], stop)
 
     def go_back(self, place: int) -> None:
@@ -315,7 +332,7 @@ class LiveScript:
 
     def _set_edition(self, edition: int) -> None:
         self._edition = edition
-        self._is_rewritten, self._inserted, self._branch = False, None, None
+        self._rewritten, self._inserted, self._branch = None, None, None
 
     def _show(self, version: ScriptVersion) -> None:
         """Make a version the current one, without animating it. Failures from outside are not repeated."""
@@ -329,25 +346,27 @@ class LiveScript:
 
     def _type(self, texts: Sequence[str], start: int, end: int) -> None:
         """Replace a range of lines with the user's, and execute those."""
+        queue = self._queue
         self._inserted = start
-        self._queue.splice(start, end, [*map(ScriptLine, texts)], start + len(texts))
-        if self._lesson.lines:
-            self._lesson = self._lesson.changed_to(self._queue.texts())
+        typed = [*map(ScriptLine, texts)]
+        if not self._lesson.lines:
+            queue.splice(start, end, typed, start + len(typed))
+            return
+        lines = queue.lines()
+        lines[start:end] = typed
+        all_typed = {index for index, line in enumerate(lines) if not line.in_lesson}
+        self._lesson = self._lesson.changed_to([line.text for line in lines], all_typed)
+        queue.replace_all(self._marked(lines), start + len(typed))
 
-    def _added(self) -> set[int]:
-        """Return the indexes of the lines that are not `in_lesson`."""
-        return {index for index, entry in enumerate(self._queue.entries) if not entry["in_lesson"]}
+    def _marked(self, lines: Iterable[ScriptLine]) -> list[ScriptLine]:
+        """Return the lines of the current script, with `in_lesson` set for the lesson's own."""
+        is_lesson, typed = bool(self._lesson.lines), self._lesson.typed
+        return [line._replace(in_lesson=is_lesson and index not in typed) for index, line in enumerate(lines)]
 
-    def _change_lesson(self, lesson: LessonVersion) -> set[int]:
-        """Make a version of the lesson the current one, and return where it has the `_added` lines."""
-        added, kept = self._added(), self._lesson.kept_in(lesson)
-        self._lesson = lesson
-        return {index for index, old in kept.items() if old in added}
-
-    def _script_lines(self, texts: Sequence[str], added: Container[int]) -> list[ScriptLine]:
-        memories = line_memory.after_edit(self._queue.entries, texts)
-        is_lesson = bool(self._lesson.lines)
-        return [ScriptLine(text, memories[index], is_lesson and index not in added) for index, text in enumerate(texts)]
+    def _stops(self) -> list[int]:
+        """Return the numbers of lines after which a lesson waits for the user."""
+        outline = self._outline()
+        return [outline["opening"], *(step["commands"][0] for step in outline["steps"][1:]), len(self._queue.entries)]
 
     def _outline(self) -> Outline:
-        return read_outline(self._lesson.plain, self._added())
+        return read_outline(self._lesson.plain, self._lesson.typed)

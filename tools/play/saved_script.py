@@ -15,11 +15,12 @@ from typing import NamedTuple
 
 from base.system.display import printable
 from daadkvs import DaadkvsError
-from tools.play import lesson_file, lessons
+from tools.play import deviations, lesson_file, lessons
 from tools.play.answers import LessonVersion
 from tools.play.entries import DONE, QUEUED, RUNNING, WAITING, Entry, LineResult, SavedDifference, SavedScript
 from tools.play.lessons import HEADER, SAVE_NOTE
-from tools.play.line_memory import has_run_with_gossip, output_of
+from tools.play.line_memory import gossip_lines, has_run_with_gossip, output_of
+from tools.play.outline import read_outline
 
 MAX_OUTPUT_LENGTH = 80
 """How many characters of an output a comment or the page's notice quotes."""
@@ -51,7 +52,13 @@ def compose(entries: Sequence[Entry], lesson: LessonVersion, header: str, execut
         differs = result and not line.is_pull and output_of(result) != output_of(line.entry)
         lines.append(line._replace(difference=_describe_both(line.entry, result)) if differs else line)
     text, differences = _write(lines, lesson, header_for(entries, header))
-    return {"text": text, "differences": differences, "failure": failure, "unfinished": _first_unfinished(entries)}
+    return {
+        "text": text,
+        "differences": differences,
+        "failure": failure,
+        "unfinished": _first_unfinished(entries),
+        "warned": _steps_with_warning(text),
+    }
 
 
 def unchecked(entries: Sequence[Entry], lesson: LessonVersion, header: str) -> str:
@@ -74,8 +81,8 @@ def header_for(entries: Sequence[Entry], header: str) -> str:
 
 
 def _write(lines: Sequence[_FileLine], lesson: LessonVersion, header: str) -> tuple[str, list[SavedDifference]]:
-    added = frozenset(index for index, line in enumerate(lines) if line.is_pull or not line.entry["in_lesson"])
-    notes = _lesson_notes(lesson, tuple(line.text for line in lines), added) if lesson.lines else {}
+    typed = frozenset(index for index, line in enumerate(lines) if line.is_pull or not line.entry["in_lesson"])
+    notes = _lesson_notes(lesson, tuple(line.text for line in lines), typed) if lesson.lines else {}
     texts = [header] if header else []
     differences: list[SavedDifference] = []
     for index, line in enumerate(lines):
@@ -85,12 +92,18 @@ def _write(lines: Sequence[_FileLine], lesson: LessonVersion, header: str) -> tu
             texts.append(f"{SAVE_NOTE}gave {shown} on the page, but gives {printed} in this file")
             differences.append({"line": line.number, "file_line": len(texts) + 1, "shown": shown, "printed": printed})
         texts.append(line.text)
+    texts += notes.get(len(lines), ())
     return "".join(f"{text}\n" for text in texts), differences
 
 
 @lru_cache(maxsize=1)  # every update of the page needs them
-def _lesson_notes(lesson: LessonVersion, lines: tuple[str, ...], added: frozenset[int]) -> dict[int, list[str]]:
-    return lesson_file.notes(lesson.changed_to(lines), added)
+def _lesson_notes(lesson: LessonVersion, lines: tuple[str, ...], typed: frozenset[int]) -> dict[int, list[str]]:
+    return lesson_file.notes(lesson.changed_to(lines, typed))
+
+
+def _steps_with_warning(text: str) -> list[int]:
+    lesson = lesson_file.read(text.split("\n"))
+    return sorted(deviations.outdated_steps(lesson, read_outline(lesson.plain, lesson.typed)["steps"]))
 
 
 def _check(lines: Sequence[_FileLine], execute: Execute) -> tuple[list[LineResult], str]:
@@ -114,8 +127,7 @@ def _with_pulls(entries: Sequence[Entry]) -> list[_FileLine]:
         if not entry["plain"].startswith(SAVE_NOTE):
             lines.append(_FileLine(entry["text"], entry, number))
         if entry["state"] != WAITING:
-            for source, target in entry["memory"].get("pulls", ()):
-                lines.append(_FileLine(f"gossip {source} {target}", entry, number, is_pull=True))
+            lines += (_FileLine(text, entry, number, is_pull=True) for text in gossip_lines(entry["memory"]))
     return lines
 
 

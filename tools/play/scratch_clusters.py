@@ -49,7 +49,7 @@ class ScratchClusters:
 def _without_delay(line: str) -> str:
     """Make a `shapeConnection` harmless. Without gossip, a shape only takes time, but its ids may cause an error."""
     command = lessons.parse_command(line)
-    if command is None or command.known_name != "shapeConnection":
+    if command is None or command.name != "shapeConnection":
         return line
     one, other = command.ids
     return f"shapeConnection {one} {other} 0ms"

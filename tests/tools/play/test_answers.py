@@ -1,23 +1,19 @@
 """An answer whose commands have changed has a warning, until the user keeps the change.
 
 No warning depends on what has run, so these tests send the page's requests to a script whose cluster is stopped.
-test_page_detours.py tests the buttons.
+test_page_warnings.py tests the buttons, and test_restored_run.py the run after Restore.
 """
 
 from collections.abc import Iterator
-from itertools import count
+from itertools import count, filterfalse
 from pathlib import Path
 from random import Random
-from typing import Any
 
 import pytest
+from support.play_requests import Page, stopped_page
 
-from tools.play.api import PlayApi
-from tools.play.lessons import catalogue
-from tools.play.live_script import LiveScript
-
-SAVED_EARLIER = Path(__file__).with_name("saved-by-0.12.0")
-"""What Save wrote in that release, after a typed command, an edit, or gossip."""
+from tools.play.lesson_file import ADDED
+from tools.play.lessons import LET_GOSSIP, catalogue
 
 FIRST_STEPS = "\n".join([*catalogue()["first-steps"].lines, ""])
 OWN = """\
@@ -43,57 +39,13 @@ stabilize
 printStore 1
 # Answer: colour is red.
 """
-
-
-class Page:
-    """The requests of the page, and what it shows."""
-
-    def __init__(self, api: PlayApi) -> None:
-        self.api = api
-
-    def post(self, path: str, **fields: Any) -> Any:
-        return self.api.handle(f"/{path}", fields)
-
-    def update(self) -> Any:
-        return self.post("news", seen=0)
-
-    def lines(self) -> list[str]:
-        return self.api.script.lines()
-
-    def open(self, text: str) -> None:
-        self.api.open(text.encode(), "script.txt")
-
-    def write(self, lines: list[str]) -> None:
-        self.post("write", text="\n".join(lines), place=len(self.lines()))
-
-    def edit(self, old: str, new: str) -> None:
-        text = "\n".join([*self.lines(), ""])
-        assert old in text
-        self.write(text.replace(old, new, 1).splitlines())
-
-    def save(self) -> str:
-        return self.post("save", token=self.update()["token"])["text"]
-
-    def slides(self) -> list[tuple[str, Any]]:
-        """Return the text of each step, and its warning."""
-        update = self.update()
-        steps = enumerate(update["outline"]["steps"])
-        return [(" ".join([*one["question"], *one["answer"]]), update["outdated"].get(at)) for at, one in steps]
-
-    def warnings(self) -> str:
-        """Return a character for each step with an answer: ! for a warning, ? for one without Restore, or a dot."""
-        warnings = [warning for text, warning in self.slides() if "Answer:" in text]
-        return "".join("." if not warning else "!" if warning["can_restore"] else "?" for warning in warnings)
-
-    def restore(self, answer: int | None = None) -> None:
-        self.post("restore-lesson", place=len(self.lines()), answer=answer)
+NARRATED = f"{OWN}\n# Finally, client 11 reads red.\nstabilize\nget 11 colour\n"
+"""Its last step has no answer."""
 
 
 @pytest.fixture(scope="module")
 def page() -> Page:
-    script = LiveScript(0)
-    script.close()
-    return Page(PlayApi(script, {}))
+    return stopped_page()
 
 
 def is_command(line: str) -> bool:
@@ -123,9 +75,10 @@ class RandomUser:
 
     def __init__(self, page: Page, seed: int) -> None:
         self.page, self.rng, self.numbers = page, Random(seed), count()
-        page.open(self.rng.choice([OWN, FIRST_STEPS]))
+        page.open(self.rng.choice([OWN, NARRATED, FIRST_STEPS]))
         self.first = dict(self.answers())
         self.has_reopened = False  # a file has only one earlier version
+        self.ending, self.has_changed_ending, self.had_warning = self.read_ending(), False, False
         self.earlier: list[dict[str, list[str]]] = []
 
     def answers(self) -> Iterator[tuple[str, list[str]]]:
@@ -133,6 +86,11 @@ class RandomUser:
         for index, line in enumerate(lines):
             if line.startswith("# Answer: "):
                 yield line.removeprefix("# "), [*filter(is_command, lines[:index])]
+
+    def read_ending(self) -> list[str]:
+        """Return the text and the commands from the last answer on."""
+        lines = [line for line in self.page.lines() if line and not line.startswith(("#> ", "# Play"))]
+        return lines[max(index for index, line in enumerate(lines) if line.startswith("# Answer: ")) :]
 
     def act(self) -> None:
         actions = [self.type, self.edit, self.edit, self.edit, self.go_on, self.restore, self.reopen, self.undo]
@@ -144,16 +102,30 @@ class RandomUser:
             self.earlier.append(before)
         self.first = dict(self.answers()) | self.first
         self.check()
+        self.check_ending(is_change=action in (self.type, self.edit))
 
     def check(self) -> None:
         answers = dict(self.answers())
         slides = self.page.slides()
-        for text, warning in slides:
+        self.has_changed_ending |= self.read_ending() != self.ending
+        last_answered = max(index for index, (text, _) in enumerate(slides) if "Answer: " in text)
+        first_of_ending = min(last_answered + 1, len(slides) - 1) if self.has_changed_ending else len(slides)
+        for index, (text, warning) in enumerate(slides):
             shown = [(now, self.first[answer]) for answer, now in answers.items() if answer in text]
             assert warning or all(printed(now) == printed(first) for now, first in shown), f"no warning: {text}"
-            assert not (warning and shown) or any(now != first for now, first in shown), f"needless warning: {text}"
+            if warning and shown and index < first_of_ending:
+                assert any(now != first for now, first in shown), f"needless warning: {text}"
         is_untouched = all(now == self.first[answer] for answer, now in answers.items())
-        assert not is_untouched or not any(warning for _, warning in slides)
+        assert not is_untouched or not any(warning for _, warning in slides[:first_of_ending])
+
+    def check_ending(self, is_change: bool) -> None:
+        """Unless a change only appends commands, or touches the text too, the last step must have a warning."""
+        old, new = self.ending, self.read_ending()
+        self.ending = new
+        has_same_text = [*filterfalse(is_command, old)] == [*filterfalse(is_command, new)]
+        if is_change and has_same_text and new[: len(old)] != old and not self.had_warning:
+            assert self.page.slides()[-1][1], "no warning after the last answer"
+        self.had_warning = bool(self.page.slides()[-1][1])
 
     def command(self) -> str:
         client = self.rng.choice([10, 11])
@@ -323,14 +295,178 @@ def test_adapted_copy_of_a_bundled_lesson_is_the_teachers_own(page: Page) -> Non
     assert page.warnings() == "......."
 
 
+def test_restore_keeps_comments_and_a_step_that_was_added_at_the_end(page: Page) -> None:
+    step = ["", "# Once more?", "get 10 colour", "# Answer: who knows."]
+    page.open(OWN)
+    page.edit("get 11 colour", "get 11 shape")
+    page.edit("And now?", "And after that?")
+    page.write([*page.lines(), *step])
+    page.restore()
+    assert page.lines() == [*OWN.replace("And now?", "And after that?").splitlines(), *step]
+
+
+def test_restore_brings_back_a_removed_step_with_its_warning(page: Page) -> None:
+    page.open(OWN)
+    page.edit("colour red", "colour pink")
+    page.edit("colour is red", "colour is pink")
+    earlier = page.lines()
+    page.edit("# And client 11?\nget 11 colour\n\n# Answer: ERR_KEY, since\n# nothing has moved.\n\n", "")
+    page.restore(page.lines().index("# Answer: colour is pink."))
+    assert (page.lines(), page.warnings()) == (earlier, "!!.")
+
+
+def test_restore_corrects_as_many_answers_as_agree(page: Page) -> None:
+    page.open(OWN)
+    page.edit("get 11 colour", "get 11 shape")
+    page.edit("ERR_KEY, since", "no shape, since")
+    page.edit("colour is red", "only colour")
+    page.edit("stabilize", "gossip 0 1")
+    page.edit("colour red", "colour pink")
+    page.restore()
+    assert (page.warnings(), page.lines()[7], page.lines()[12]) == ("...", "put 10 colour red", "get 11 shape")
+
+    page.open(OWN)
+    page.edit("colour red", "colour pink")
+    page.edit("colour is red", "colour is pink")
+    page.edit("stabilize", "gossip 0 1")
+    page.restore()
+    assert page.warnings() == "..!"
+
+
+def test_commands_that_are_typed_at_the_end_stay_the_users_in_a_file(page: Page) -> None:
+    page.open(OWN, steps=3)
+    page.type("put 10 colour pink", "get 10 colour")
+    saved = page.save()
+    assert saved == f"{OWN}{ADDED}\nput 10 colour pink\n{ADDED}\nget 10 colour\n"
+    page.open(saved)
+    assert [entry["in_lesson"] for entry in page.entries()[-3:]] == [True, False, False]
+    page.restore()
+    assert page.lines() == OWN.splitlines()
+
+
 @pytest.mark.parametrize(
-    ("name", "warnings"),
-    [("bundled-typed", ".!!!!!!"), ("bundled-edited", "!!!!!!!"), ("own-typed", ".!"), ("own-gossip", "!!")],
+    ("old", "new"),
+    [
+        ("", "stabilize"),
+        ("", "put 11 colour pink"),
+        ("red.\nstabilize\nget 11 colour", "red.\nstabilize\nget 11 shape"),
+        ("red.\nstabilize\nget 11 colour\n", "red.\n"),
+    ],
+    ids=["typed twice", "typed", "edited", "removed"],
 )
-def test_file_of_an_earlier_release_has_its_warnings(page: Page, name: str, warnings: str) -> None:
-    page.open((SAVED_EARLIER / f"{name}.txt").read_text() + "# One more comment.\n")
+def test_text_after_the_last_answer_has_the_warning(page: Page, old: str, new: str) -> None:
+    page.open(NARRATED, steps=3)
+    if old:
+        page.edit(old, new)
+    else:
+        page.type(new)
+    changed, saved = page.lines(), page.saved()
+    assert saved["warned"] == [len(page.slides()) - 1]
+    for is_reopened in (False, True):
+        if is_reopened:
+            page.open(saved["text"])
+        assert (page.lines(), page.warnings("Finally"), page.warnings("").count("!")) == (changed, "!", 1)
+        page.restore()
+        assert (page.lines(), page.warnings("")) == (NARRATED.splitlines(), ".....")
+    page.post("undo")
+    page.post("keep-changes")
+    assert page.save().splitlines() == changed and "!" not in page.warnings("")
+
+
+def test_ending_can_be_reworded_and_extended(page: Page) -> None:
+    page.open(NARRATED, steps=4)
+    page.type("put 11 colour pink")
+    page.write([*page.lines(), "get 11 colour"])
+    assert page.warnings("") == "....."
+    page.edit("put 11 colour pink", "put 11 colour blue")
+    assert page.warnings("") == "....!"
+    page.edit("reads red", "reads red and blue")
+    assert page.warnings("") == "....."
+
+
+def test_every_step_after_the_last_answer_has_the_warning(page: Page) -> None:
+    page.open(f"{NARRATED}\n# So does client 10.\nget 10 colour\n", steps=3)
+    page.type("put 11 colour pink")
+    assert page.warnings("") == "....!!"
+
+
+def test_saved_file_in_the_editor_has_its_warnings(page: Page) -> None:
+    for steps, warnings in ((1, "..!!!"), (3, "....!")):
+        page.open(NARRATED, steps)
+        page.type("put 11 colour pink")
+        saved, lines = page.save(), page.lines()
+        page.post("keep-changes")
+        page.write(saved.splitlines())
+        assert (page.lines(), page.warnings(""), page.save()) == (lines, warnings, saved)
+
+
+def test_save_names_the_steps_with_a_warning(page: Page) -> None:
+    page.open(OWN)
+    assert page.saved()["warned"] == []
+    page.edit("get 11 colour", "get 11 shape")
+    page.edit("colour is red", "only colour")
+    assert page.saved()["warned"] == [2]
+
+
+@pytest.mark.parametrize("below", [[], ["# Answer: it has."]], ids=["alone", "with an answer"])
+def test_direction_applies_to_a_typed_stabilize(page: Page, below: list[str]) -> None:
+    page.open(OWN, steps=3)
+    page.type("stabilize")
+    page.write([*OWN.splitlines(), "", LET_GOSSIP, "stabilize", *below])
+    assert page.entries()[-1 - len(below)]["gossip"] == "step"
+
+
+def test_typed_command_waits_with_its_step_once_it_is_the_lessons(page: Page) -> None:
+    page.open(OWN, steps=1)
+    page.type("put 11 colour pink")
+    page.edit("Stale reads", "Old reads")
+    assert page.waiting()[0] == "get 11 colour"
+    page.post("keep-changes")
+    assert page.waiting()[0] == "put 11 colour pink"
+
+    page.open(OWN, steps=3)
+    page.type("put 11 colour pink")
+    page.write([*page.lines(), "", "# And then?", "get 11 colour", "# Answer: pink."])
+    assert (page.waiting()[0], page.warnings()) == ("put 11 colour pink", "....")
+
+
+def test_step_that_is_added_after_the_place_waits_and_hides_no_change(page: Page) -> None:
+    page.open(f"{OWN}\n# That is all.\n", steps=2)
+    page.type("put 10 colour pink")
+    page.go_on()
+    page.edit("# That is", "# Any shape?\nget 10 shape\n# Answer: no.\n\n# That is")
+    assert (page.waiting()[0], page.warnings()) == ("get 10 shape", "..!.")
+
+
+def test_versions_is_no_change(page: Page) -> None:
+    page.open(NARRATED, steps=1)
+    page.type("versions 0")
+    page.edit("get 10 colour\n", "get 10 colour\nVersions 10 colour\n")
+    page.edit("reads red.\n", "reads red.\nversions 1\n")
+    lines = page.lines()
+    assert (page.warnings(""), page.waiting()[0]) == (".....", "get 11 colour")
+    page.open(page.save())
+    assert (page.warnings(""), page.lines()) == (".....", lines)
+
+
+@pytest.mark.parametrize(
+    ("name", "warnings", "restored"),
+    [
+        ("0.12.0/bundled-typed", ".!!!!!!", "......."),
+        ("0.12.0/bundled-edited", "!!!!!!!", "......."),
+        ("0.12.0/own-typed", ".!", ".."),
+        ("0.12.0/own-gossip", "!!", ".."),
+        ("0.13.0/typed", ".!!", "..."),
+        ("0.13.0/reworded", "!.!", ".!."),
+        ("0.13.0/versions", "!!!", "..."),
+        ("0.13.0/bundled-kept", ".......", "......."),
+    ],
+)
+def test_file_of_an_earlier_release_has_its_warnings(page: Page, name: str, warnings: str, restored: str) -> None:
+    """Each file is what Save wrote in that release."""
+    page.open((Path(__file__).parent / f"saved-by-{name}.txt").read_text() + "# One more comment.\n")
     assert page.warnings() == warnings
     page.open(page.save())
     assert page.warnings() == warnings
     page.restore()
-    assert {*page.warnings()} == {"."}
+    assert page.warnings() == restored

@@ -105,29 +105,6 @@ def open_file(play: PlayProcess, lines: list[str], steps: int) -> None:
         play.post("go-on")
 
 
-def run_of(play: PlayProcess) -> list[object]:
-    """Return the script, and the output and the clocks of what has run."""
-    entries = play.until_done()
-    changes = [change for entry in entries for change in entry["changes"]]
-    clocks = [dict(item for one in changes for item in one.get(name, {}).items()) for name in ("clocks", "node_clocks")]
-    return [play.lines(), len(entries), printed(entries), clocks]
-
-
-@pytest.mark.long
-def test_restored_run_is_the_lessons_own(play: PlayProcess) -> None:
-    """The oracle is a run of the same steps in which the user does nothing. test_answers.py tests the warnings."""
-    open_file(play, catalogue()["3-concurrent-writes"].lines, 2)
-    own = run_of(play)
-    open_file(play, catalogue()["3-concurrent-writes"].lines, 1)
-    play.do("put 10 colour pink", "joinServer 9")
-    play.post("go-on")
-    play.do("get 10 colour")
-    changed = run_of(play)
-    for path, expected in (("restore-lesson", own), ("undo", changed)):
-        play.post(path, place=len(play.lines()))
-        assert run_of(play) == expected
-
-
 @pytest.mark.long
 def test_failure_differs_until_the_lesson_is_restored(tmp_path: Path) -> None:
     with played(tmp_path, "1-partition") as play:

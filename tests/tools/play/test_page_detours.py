@@ -92,7 +92,7 @@ def test_every_later_page_warns_until_the_lesson_is_restored(open_page: OpenPage
     for control, warns in (("#deviation :text('Restore')", False), ("#undo", True)):
         page.click(control)
         check(warns)
-    page.click("#deviation :text('Keep the change')")
+    page.click("#deviation :text('accept the answers')")
     page.locator("#deviation").wait_for(state="hidden")
     assert texts(page, PAGE) == last_page and "put 10 menu fish" in play.lines()
     page.click("#undo")

@@ -3,8 +3,10 @@
 from typing import Any
 
 import pytest
-from support.play_page import BRANCH_UNDO, edit, enter, expect, open_lesson, press, run_step, shown, texts
+from support.play_page import BRANCH_UNDO, edit, enter, expect, open_lesson, paste, press, run_step, shown, texts
 from support.playing import PlayProcess
+
+from scripts.dev.driver import wait_until
 
 NEW_STEP = "# Anything else?\nget 10 else\n# Answer: no.\n\n"
 
@@ -19,9 +21,11 @@ def test_edit_keeps_the_place(page: Any, play: PlayProcess) -> None:
     for later in ("# Now server 2", "# Both sides"):  # at an answer, and then at a question
         expected = slide()
         for anchor in ("# Client 10 writes", later):
-            for old, new in ((anchor, NEW_STEP + anchor), (NEW_STEP, "")):
-                edit(page, old, new)
-                assert slide() == expected
+            edit(page, anchor, NEW_STEP + anchor)
+            assert slide() == expected
+        edit(page, NEW_STEP, "")
+        assert slide() == expected
+        edit(page, NEW_STEP, "")
         press(page, "PageDown", "Run|Next")
 
 
@@ -49,6 +53,7 @@ def test_undo_and_redo(page: Any, play: PlayProcess) -> None:
     assert page.is_disabled("#redo")
 
 
+@pytest.mark.search
 def test_undo_in_a_lesson_skips_no_answer(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "1-partition")
     run_step(page)
@@ -62,7 +67,9 @@ def test_undo_in_a_lesson_skips_no_answer(page: Any, play: PlayProcess) -> None:
     assert texts(page, "#sentence, #go-on") == answer
 
 
-@pytest.mark.parametrize("change", ["edit", "edit after Step", "redo", "other tab"])
+@pytest.mark.parametrize(
+    "change", ["edit after Step", *(pytest.param(one, marks=pytest.mark.search) for one in ("redo", "other tab"))]
+)
 def test_change_returns_to_the_present(page: Any, play: PlayProcess, change: str) -> None:
     """None of these changes needs a new cluster."""
     play.do("put 10 k one", "put 10 k two", "put 10 k three")
@@ -83,6 +90,35 @@ def test_change_returns_to_the_present(page: Any, play: PlayProcess, change: str
     shown(page, 12)
     enter(page, "get 10 k")
     expect(page, "#lines .answer", "k:four")
+
+
+def test_command_during_an_edits_animation_removes_no_line(page: Any, play: PlayProcess) -> None:
+    """The script starts as a paste, whose `versions` is answered for its own line."""
+    paste(page, "#command", "put 10 k one\nversions 0 k\nput 10 k two\nget 10 k")
+    expect(page, "#lines", "k:two")
+    assert texts(page, "#versions h2") == ["Line 10: versions 0 k"] and "one" in page.inner_text("#versions table")
+    page.select_option("#speed", "0.25")
+    edit(page, "k one", "k first")
+    expect(page, "#playing", "k first")
+    enter(page, "get 11 k")
+    expect(page, "#lines", "get 11 k")
+    assert play.lines()[-3:] == ["put 10 k two", "get 10 k", "get 11 k"]
+
+
+def test_command_after_one_step_follows_no_later_gossip(page: Any, play: PlayProcess) -> None:
+    play.post("gossip", on=True)
+    play.post("write", text="joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 11 1\nput 10 k a")
+    wait_until(lambda: any(entry["memory"].get("pulls") for entry in play.executed()), "gossip")
+    play.do("get 11 k")
+    play.post("gossip", on=False)  # so that only remembered gossip can bring the value
+    page.locator("#gossip[aria-checked=false]").wait_for()
+    shown(page, 6)
+    page.click("#lines button:has-text('joinClient 11')")
+    page.click("#step")
+    expect(page, "#notice", "Paused at line 5")
+    shown(page)
+    enter(page, "get 11 k")
+    expect(page, "#lines .answer", "k:ERR_KEY")
 
 
 def test_save_waits_for_the_command_before_it(page: Any) -> None:

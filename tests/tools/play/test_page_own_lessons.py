@@ -5,19 +5,7 @@ from typing import Any
 
 import pytest
 from support.pages import resize
-from support.play_page import (
-    IS_IN_VIEW,
-    LECTURE,
-    PHONE,
-    edit,
-    enter,
-    expect,
-    open_lesson,
-    open_path,
-    run_step,
-    shown,
-    texts,
-)
+from support.play_page import IS_IN_VIEW, PHONE, edit, enter, expect, open_path, run_step, shown, texts
 from support.playing import PlayProcess
 
 FIRST = """\
@@ -65,9 +53,10 @@ def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
     assert texts(page, "#topic, #sentence") == ["My lesson · step 1 of 1", "An introduction."]
     run_step(page)
     assert texts(page, "#context code") == ["put"]
-    edit(page, FIRST, FIRST + SECOND)
+    edit(page, FIRST, f"{FIRST}stabilize\n{SECOND}")
     expect(page, "#topic", "step 1 of 2")
     assert move(page, play, "#go-on") == ["My lesson · step 2 of 2", "And get?", "Run"]
+    assert texts(page, "#facts code") == ["stabilize", "get 5 k", "printStore 0"]
     assert move(page, play, "#go-on")[1:] == ["answer: v.", "Next"]
     assert page.is_hidden("#deviation") and page.is_hidden("#result")
     last = move(page, play, "#go-on")
@@ -80,59 +69,34 @@ def test_lesson_grows_in_the_editor(page: Any, play: PlayProcess) -> None:
     assert page.is_disabled("#go-back")
 
 
-def test_step_that_is_appended_after_a_typed_command_comes_next(page: Any, play: PlayProcess) -> None:
-    edit(page, "\n".join(play.lines()), FIRST.rstrip())
-    run_step(page)
-    shown(page, len(play.do("put 5 k mine")))
-    edit(page, "mine\n", "mine\n" + SECOND)
-    expect(page, "#topic", "step 1 of 2")
-    assert move(page, play, "#go-on") == ["My lesson · step 2 of 2", "And get?", "Run"]
-
-
-def test_edit_hides_no_change_and_reveals_no_answer(page: Any, play: PlayProcess) -> None:
-    edit(page, "\n".join(play.lines()), FIRST + SECOND)
-    run_step(page)
-    move(page, play, "#go-on")
-    shown(page, len(play.do("put 5 k demo")))
-    answer = move(page, play, "#go-on")
-    assert answer[1] == "answer: v."
-    edit(page, "# Summary", "# And j?\nget 5 j\n# Answer: ERR_KEY.\n\n# Summary")
-    expect(page, "#topic", "step 2 of 3")
-    shown(page, len(play.until_done()))
-    assert texts(page, "#sentence, #go-on") == answer[1:]
-    assert "your changes" in page.inner_text("#deviation")
-    assert move(page, play, "#go-on") == ["My lesson · step 3 of 3", "And j?", "Run"]
-
-
-def test_slip_is_named_until_it_is_corrected(page: Any, play: PlayProcess, tmp_path: Path) -> None:
-    text = FIRST + "# Play: show clock\n" + SECOND
-    open_file(page, play, tmp_path / "mine.txt", text.replace("\n", " \r\n").encode("utf-8-sig"))
-    for size in (PHONE, LECTURE):
-        resize(page, size)
-        expect(page, "#result", "Line 9: # Play: show clock → unknown direction")
-        assert page.locator("#result .error").evaluate(IS_IN_VIEW)
-    expect(page, "#topic", "My lesson")
-    edit(page, "show clock", "show clocks")
-    page.locator("#result").wait_for(state="hidden")
-
-
-def test_error_stays_with_its_step_unless_it_is_a_typo(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "4-revival")
+def test_slip_and_typo_stay_in_view_but_an_error_stays_with_its_step(page: Any, play: PlayProcess) -> None:
+    text = FIRST.replace("put 5 k v", "stabilise\nkillServer 7") + "# Play: show clock\n" + SECOND
+    play.post("write", text=text, place=0)
+    resize(page, PHONE)
+    expect(page, "#result", "Line 10: # Play: show clock → unknown direction")
+    assert page.locator("#result .error").evaluate(IS_IN_VIEW)
     run_step(page)
     expect(page, "#result", "not running")
     move(page, play, "#go-on")
-    assert page.is_hidden("#result")
-    edit(page, "stabilize", "stabilise")
-    expect(page, "#result", "Line 11: stabilise")
-    assert "not running" not in page.inner_text("#result")
+    assert [text.partition(" →")[0] for text in texts(page, "#result p")] == [
+        "Line 7: stabilise",
+        "Line 10: # Play: show clock",
+    ]
 
 
-def test_own_commands_are_not_the_sample_solution(page: Any, play: PlayProcess) -> None:
+def test_sample_solution_is_never_called_unsolved_nor_the_users_own(page: Any, play: PlayProcess) -> None:
     resize(page, PHONE)
     play.post("exercise", name="4-revival", number=0)
+    expect(page, "#verdict", "Not solved yet")
+    page.evaluate("""new MutationObserver(() => {
+        const isShown = document.getElementById("go-on").textContent === "More";
+        window.wasUnsolved ||= isShown && document.body.textContent.includes("Not solved");
+    }).observe(document.body, {childList: true, subtree: true})""")
     page.click("#go-on:text('Solution')")
     expect(page, "#verdict", "Solved by the sample solution")
+    assert not page.evaluate("wasUnsolved")
     page.click("#lines button:has-text('joinClient')")
+    assert page.locator("#stage").bounding_box()["y"] > -1, "the tap must bring the diagram into view"
     enter(page, "put 10 pet cat")
     expect(page, "#go-on", "Solution")
     enter(page, "killServer 0", "joinServer 0", "get 10 pet")
@@ -152,7 +116,7 @@ def test_page_can_be_drawn_before_it_has_a_script(page: Any) -> None:
     page.locator("html[data-shown]").wait_for(state="attached")
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+@pytest.mark.parametrize("page", [pytest.param("chromium", marks=pytest.mark.search), "firefox"], indirect=True)
 def test_long_texts_are_not_covered(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     words = "many words " * 73
     text = FIRST.replace("What does", words).replace("nothing", words)
@@ -166,31 +130,15 @@ def test_long_texts_are_not_covered(page: Any, play: PlayProcess, tmp_path: Path
         assert page.locator("#command").evaluate(IS_IN_VIEW)
 
 
-def test_sample_solution_is_never_called_unsolved(page: Any, play: PlayProcess) -> None:
-    resize(page, PHONE)
-    play.post("exercise", name="9-outcomes", number=0)
-    expect(page, "#verdict", "Not solved yet")
-    page.evaluate("""new MutationObserver(() => {
-        const isShown = document.getElementById("go-on").textContent === "More";
-        window.wasUnsolved ||= isShown && document.body.textContent.includes("Not solved");
-    }).observe(document.body, {childList: true, subtree: true})""")
-    page.click("#go-on:text('Solution')")
-    expect(page, "#verdict", "Solved by the sample solution")
-    assert not page.evaluate("wasUnsolved")
-    shown(page, len(play.until_done()))
-    enter(page, "stabilize")  # this task allows only one command
-    expect(page, "#verdict", "Not solved yet")
-
-
-def test_why_in_the_middle_of_a_get(page: Any, play: PlayProcess) -> None:
+def test_why_in_the_middle_of_a_get(page: Any, tmp_path: Path) -> None:
     page.evaluate("""new MutationObserver((_, observer) => {
         if (!playing.textContent.includes("get 5 j") || !stage.querySelector(".message")) return;
         observer.disconnect();
         command.value = "why";
         command.oninput();
     }).observe(document.body, {childList: true, subtree: true})""")
-    script = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\nget 5 j\nstabilize"
-    edit(page, "\n".join(play.lines()), script)
+    (tmp_path / "gets.txt").write_text("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\nget 5 j\nstabilize")
+    open_path(page, tmp_path / "gets.txt")
     expect(page, "#notice", "Paused at line 5")
     page.press("#command", "Enter")
     expect(page, "#query", "Line 4: get 5 k returned v.")

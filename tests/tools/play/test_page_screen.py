@@ -61,9 +61,9 @@ def test_click_pauses_a_script_that_is_playing(page: Any, play: PlayProcess, tmp
     assert play.lines() == lines
 
 
-def test_command_follows_the_line_that_an_edit_is_playing(page: Any, play: PlayProcess) -> None:
+def test_command_follows_the_line_that_is_playing(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     page.select_option("#speed", "0.25")
-    edit(page, "\n".join(play.lines()), "\n".join([*SETUP, *PUTS]))
+    open_script(page, tmp_path, [*SETUP, *PUTS])
     play.until_done()
     expect(page, "#playing", "put")
     page.fill("#command", "get 10 k")

@@ -1,7 +1,8 @@
-"""A random user changes a lesson in the browser, and reads all of it again after each change.
+"""A lesson's warning in the browser.
 
-The oracle looks only at the page: the answers, what the cluster has printed, and the text in the editor.
-test_answers.py tries more kinds of change, without a browser.
+A random user changes a lesson, and reads all of it again after each change. The oracle looks only at the page: the
+answers, what the cluster has printed, and the text in the editor. test_answers.py tries more kinds of change, without a
+browser.
 """
 
 from itertools import count
@@ -10,7 +11,8 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-from support.play_page import edit, enter, open_path, shown, texts
+from support.pages import resize
+from support.play_page import PHONE, edit, enter, expect, open_path, shown, texts
 from support.playing import PlayProcess
 from support.watched_page import WatchedPage
 
@@ -149,15 +151,35 @@ class Reader(WatchedPage):
         self.page.click("#deviation :text('Restore')")
 
     def keep(self) -> None:
-        self.page.click("#deviation :text('Keep the change')")
+        self.page.click("#deviation :text('accept the answers')")
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Run one sequence by default, since each reading replays the lesson several times."""
-    metafunc.parametrize("seed", range(max(1, metafunc.config.getoption("seeds") // 6)))
+    if "seed" in metafunc.fixturenames:
+        metafunc.parametrize("seed", range(max(1, metafunc.config.getoption("seeds") // 6)))
 
 
+@pytest.mark.search
 def test_false_answer_has_a_warning(page: Any, play: PlayProcess, seed: int, tmp_path: Path) -> None:
     reader = Reader(page, play, seed, tmp_path / "lesson.txt")
     for _ in range(8):
         reader.act()
+
+
+def test_author_is_told_of_warnings_and_accepts_the_answers(page: Any, play: PlayProcess) -> None:
+    resize(page, PHONE)
+    play.post("write", text=LESSON, place=0)
+    play.post("go-on")
+    expect(page, "#sentence", "Answer: ERR_KEY.")
+    enter(page, "put 11 colour blue")
+    expect(page, "#deviation .main", "Restore the lesson")
+    assert [one.bounding_box()["height"] >= 44 for one in page.locator("#deviation button").all()] == [True, True]
+    page.click("#save")
+    expect(page, "#notice", "Step 2 still has a warning")
+    page.click("#deviation :text('accept the answers')")
+    page.locator("#deviation").wait_for(state="hidden")
+    shown(page, len(play.until_done()))
+    assert texts(page, "#sentence, #go-on") == ["Answer: ERR_KEY.", "Next"]
+    page.click("#save")
+    page.locator("#notice :text-is('Saved as script.txt.')").wait_for()

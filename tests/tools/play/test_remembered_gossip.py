@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from support.errors import not_running
+from support.play_requests import running_page
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 from base.diagnostics import tracing
@@ -204,6 +205,38 @@ def test_switching_gossip_off_returns_a_lesson_to_its_own_run(play: PlayProcess)
     play.do("get 11 k")
     entries = act(play, "gossip", on=False)
     assert (answers(entries), changed(entries)) == (["ERR_KEY"], {len(entries): {"answer": "a"}})
+
+
+def test_script_that_becomes_a_lesson_keeps_its_pulls_as_lines() -> None:
+    with running_page(gossip=True) as page:
+        page.write([*PAIR, "put 10 k a"])
+        page.until_done(pulls=1)
+        page.type("get 11 k")
+        page.until_done()
+        page.post("gossip", on=False)
+        page.write([*page.lines(), "# Answer: a"])
+        assert page.save().splitlines()[-4:] == ["put 10 k a", "gossip 0 1", "get 11 k", "# Answer: a"]
+        page.go_on()
+        assert (answers(page.until_done()), changed(page.entries()), page.warnings()) == (["a"], {}, ".")
+
+        page.post("undo")
+        page.write([*PAIR, "put 10 k b", "get 11 k", "# Answer: b"])
+        page.go_on()
+        assert (answers(page.until_done()), changed(page.entries())) == (["ERR_KEY"], {6: {"answer": "a"}})
+
+
+@pytest.mark.parametrize("field", ["after", "back_to"])
+def test_command_at_an_earlier_line_follows_only_the_pulls_that_were_shown(field: str) -> None:
+    with running_page(gossip=True) as page:
+        page.write([*PAIR, "put 10 k a"])
+        page.until_done(pulls=1)
+        page.type("# a comment", "get 11 j")
+        page.until_done()
+        page.post("gossip", on=False)
+        for shown, expected in (([], "ERR_KEY"), ([["0", "1"]], "a"), (None, "a")):
+            page.post("do", lines=["get 11 k"], shown_pulls=shown, **{field: len(PAIR) + 2})
+            assert answers(page.until_done()) == [expected]
+            page.post("undo")
 
 
 def test_pulls_change_no_explanation_or_line_number(play: PlayProcess) -> None:

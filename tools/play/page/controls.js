@@ -18,8 +18,12 @@ function parseQuery(line) {
   return [name.toLowerCase(), words];
 }
 
-/** Returns whether the page answers a line itself. In a paste, it does so after the commands. */
-const isForPage = (line) => ["help", ...QUERIES.keys()].includes(parseQuery(line)[0]);
+/** Returns whether the page answers a line itself. Of several lines, it answers those after the others have run, and
+ *  leaves `versions` to the script. */
+function isForPage(line, lines) {
+  const [name] = parseQuery(line);
+  return name === "versions" ? lines.length === 1 : name === "help" || QUERIES.has(name);
+}
 
 /** Attaches the handlers. `actions` has the functions ask, run, save, undo, redo, toggleGossip and toggleClocks. */
 export function bindControls(playback, dialogs, actions) {
@@ -61,9 +65,9 @@ export function bindControls(playback, dialogs, actions) {
   };
   const execute = async (text) => {
     const lines = text.split(/\r\n?|\n/);
-    const commands = lines.filter((line) => !isForPage(line));
+    const commands = lines.filter((line) => !isForPage(line, lines));
     if (commands.some(Boolean) && !(await run([commands.join("\n")]))) return false;
-    for (const [name, words] of lines.filter(isForPage).map(parseQuery)) {
+    for (const [name, words] of lines.filter((line) => isForPage(line, lines)).map(parseQuery)) {
       if (name === "help") dialogs.showHelp(words[0]);
       else if (!(await actions.ask(name, words))) return commands.length > 0; // they must not be run again
     }

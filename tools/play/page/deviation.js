@@ -20,12 +20,16 @@ export function deviationWarning({ status, line, command, step }, { restoreLesso
     applies("disk") && DISK,
   ].filter(Boolean);
   const restore = button("Restore the lesson", () => restoreLesson(outdated?.line), {
+    class: "main",
     title: "Return to the lesson’s own run at this step",
     "data-answer": outdated?.line ?? null, // an equal button would not be replaced
+  });
+  const accept = button("Author: accept the answers as they are", keepChange, {
+    title: "For the lesson’s author: make the changed commands part of the lesson, and leave its text as it is",
   });
   return [
     sentences.length && element("span", {}, sentences.join(" ")),
     (outdated?.can_restore || others.length) && restore,
-    outdated && button("Keep the change", keepChange, { title: "Make the changed commands part of the lesson" }),
+    outdated && accept,
   ];
 }

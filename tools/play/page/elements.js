@@ -74,7 +74,7 @@ export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "
 
 export const seconds = (milliseconds) => `${(milliseconds / 1000).toFixed(1)} s`;
 
-const conjunction = new Intl.ListFormat("en-GB");
+export const conjunction = new Intl.ListFormat("en-GB");
 
 /** Returns "server 1" or "servers 1 and 2", or only the number if there are many. */
 export function nameServers(ids) {

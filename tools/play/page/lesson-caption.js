@@ -3,6 +3,7 @@
 
 import { deviationWarning } from "./deviation.js";
 import { button, element, seconds, shorten } from "./elements.js";
+import { stepNumber } from "./lesson-steps.js";
 import { labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
@@ -36,7 +37,7 @@ export function lessonCaption(view, place, actions) {
     actions.redraw();
   };
   const total = steps.findLastIndex(({ question, answer }) => question.length || answer.length);
-  const numberOf = (position) => position + (steps[0].answer.length ? 1 : 0); // a mere setup is not counted
+  const numberOf = (position) => stepNumber(steps, position);
   const isNumbered = numberOf(index) > 0 && index <= total;
   const title = isNumbered ? `${status.title} · step ${numberOf(index)} of ${numberOf(total)}` : status.title;
   const { question: paragraphs, answer: answers } = step;

@@ -1,6 +1,7 @@
 // Keeps the reader's place in a lesson: the step, and how much of its question and answer has been read.
 
 import { hasBegun, hasEnded, stepsOf } from "./lesson-steps.js";
+import { isComment, isNote } from "./script.js";
 import { WAITING } from "./timeline.js";
 import { viewState } from "./view-state.js";
 
@@ -69,8 +70,9 @@ export class LessonPlace {
     return lastPassed + 1;
   }
 
+  /** Returns the commands and notes in a range of lines. A question or a direction may lie between them. */
   commands(first, last) {
-    return this.entries.slice(first, last + 1).filter(({ plain }) => plain);
+    return this.entries.slice(first, last + 1).filter(({ plain }) => plain && (!isComment(plain) || isNote(plain)));
   }
 
   hasRun(line) {

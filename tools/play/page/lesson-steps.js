@@ -8,6 +8,9 @@ export const hasBegun = ({ firstOriginalCommand }, line) => firstOriginalCommand
 /** Returns whether a step is over after a line. */
 export const hasEnded = ({ answerLine, lastCommand }, line) => (answerLine ?? lastCommand) <= line;
 
+/** Returns the number that the page gives to the step at an index. A mere setup is not counted, so it has 0. */
+export const stepNumber = (steps, index) => index + (steps[0].answer.length ? 1 : 0);
+
 /** Returns the steps of an outline (see ../outline.py). Each has the pages `question` and `answer`, and these indexes:
  *
  *    firstCommand           its first command, which may be the user's

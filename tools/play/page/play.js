@@ -7,7 +7,7 @@ import { Caption } from "./caption.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
-import { bringToTop, button, byId, element, shorten, update } from "./elements.js";
+import { bringToTop, button, byId, element, phone, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
@@ -25,6 +25,7 @@ import { earlierOutputOf, isComment, outputOf, ScriptList } from "./script.js";
 import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { GOSSIP_STEP, QUEUED, RUNNING, Timeline, WAITING } from "./timeline.js";
+import { renderVersionsLine } from "./versions.js";
 import {
   forgetScriptChoices,
   leaveEdition,
@@ -64,7 +65,7 @@ const sender = new Sender(timeline, playback, { status: () => status, catchUp: f
 const send = sender.send.bind(sender);
 const saver = new Saver(timeline, sender, { status: () => status, redraw: scheduleRender, showFlash });
 const save = saver.save.bind(saver);
-const script = new ScriptList((line) => playback.rewind(line));
+const script = new ScriptList(showLine);
 const dialogs = new Dialogs({
   text: () => timeline.text,
   place: placeForEdit,
@@ -138,6 +139,12 @@ function moveInLesson(direction) {
   if (content.step) showFailure("");
   content[direction]?.();
   return Boolean(content.step);
+}
+
+/** Shows the cluster after a line. On a phone, the diagram is far above the script. */
+function showLine(line) {
+  playback.rewind(line);
+  if (phone.matches) byId("stage").scrollIntoView({ block: "nearest" });
 }
 
 function showMessage() {
@@ -265,6 +272,7 @@ function render() {
   messages.render(view);
   inspector.render(view);
   queries.render(view);
+  renderVersionsLine(view);
   renderControls(view);
   renderResult(view);
   renderWrites(view);

@@ -24,7 +24,7 @@ export class Playback {
   replayed = null; // the number of lines that a new cluster is still replaying
   #generation = 0;
   #edition = 0; // of the script
-  #isRewritten = false; // whether the latest change was Open or Edit, outside a lesson
+  #isOpened = false; // whether the latest change was Open, outside a lesson
   #destination = null; // the earlier line to show once Undo or Redo has replayed the script
   #gossips = false; // whether the switch is on
   #countdown = {}; // the `time` that the timers have reached `since` the time of a state
@@ -48,17 +48,28 @@ export class Playback {
     return this.rewound !== null || this.position < this.#lastRepeated;
   }
 
-  /** Whether the animation is that of a script that the user has opened or edited. */
+  /** Whether the animation is that of a script that the user has opened. */
   get #playsScript() {
-    return this.#isRewritten && !this.#isLoading;
+    return this.#isOpened && !this.#isLoading;
   }
 
   /** The index of the line on the screen if it is an earlier one, or else null. An animation that is only catching up
-   *  with the user's commands or a lesson's step counts as the present, unless it is paused. */
+   *  with the user's commands, an edit or a lesson's step counts as the present, unless it is paused. */
   get earlierLine() {
     const { line } = this.active ?? this.frame;
     const isBehind = this.showsPast || this.isPaused || this.#playsScript;
     return isBehind && this.replayed === null && this.#isEarlier(line) ? line : null;
+  }
+
+  /** The [source, target] of each pull that has been shown since the command at `earlierLine`, or null if the screen
+   *  has reached the end of that line. The next command must not follow gossip that the user hasn't seen. */
+  get shownPulls() {
+    const { timeline, earlierLine } = this;
+    if (earlierLine === null || this.index >= timeline.endOf(earlierLine)) return null;
+    const command = timeline.entries.slice(0, earlierLine + 1).findLastIndex(({ type }) => type !== "skipped");
+    const frames = timeline.frames.slice(timeline.endOf(command - 1) + 1, this.index + 1);
+    const exchanges = frames.flatMap(({ notes }) => notes).filter(({ kind }) => kind === "exchange");
+    return exchanges.map(({ from, to }) => [from, to]);
   }
 
   /** Returns whether a later command has run, or is one of a script that a slow command holds up. */
@@ -147,7 +158,7 @@ export class Playback {
   follow({ generation, edition, rewritten, replayed, lesson, count, gossip }, destination) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
-    this.#isRewritten = rewritten && !lesson;
+    this.#isOpened = rewritten === "open" && !lesson;
     this.#gossips = gossip;
     if (edition !== this.#edition || generation !== this.#generation) {
       if (this.showsPast || this.isPaused) this.#jump(frames.length - 1);

@@ -1,5 +1,5 @@
-// The commands that the page answers itself, in the panel. They are not part of the script, and their answers follow the
-// cluster on the screen.
+// The commands that the page answers itself, in the panel. Typing one adds no line to the script, and its answer follows
+// the cluster on the screen.
 //
 // Each is {usage, summary, accepts(words), answer(view, words)}, where `words` are the command's arguments.
 

@@ -2,6 +2,8 @@
 
 import { abridged } from "../../report/page/omissions.js";
 import { download } from "./controls.js";
+import { conjunction } from "./elements.js";
+import { stepNumber } from "./lesson-steps.js";
 import { ConnectionError, request } from "./requests.js";
 import { showFailure } from "./sender.js";
 import { viewState } from "./view-state.js";
@@ -50,14 +52,15 @@ export class Saver {
   async #download(token) {
     let saved;
     const unchecked = this.#uncheckedText();
+    const { outdated, outline } = this.page.status();
     try {
       saved = await request("save", { token }, { timeout: TIMEOUT_MS });
     } catch (error) {
       if (!(error instanceof ConnectionError)) return showFailure(error.message);
-      saved = { text: unchecked, failure: error.message };
+      saved = { text: unchecked, failure: error.message, warned: Object.keys(outdated).map(Number) };
     }
     download(saved.text);
-    const warning = warningAbout(saved);
+    const warning = warningAbout(saved, outline.steps);
     this.#warn(warning);
     this.page.showFlash(warning ? null : { text: `${SAVED}.` });
     if (saved.edition) await this.sender.replace("saved", { edition: saved.edition }).catch(() => {}); // it has the file
@@ -87,13 +90,23 @@ export class Saver {
 }
 
 /** Returns what the user must know about a `SavedScript` (see ../entries.py), or null if the file is right. */
-function warningAbout({ failure, differences, unfinished }) {
-  if (failure) return `${SAVED}, but its answers could not be checked: ${failure}.`;
+function warningAbout({ failure, differences, unfinished, warned }, steps) {
+  const lessonWarning = describeWarnedSteps(warned, steps);
+  if (failure) return `${SAVED}, but its answers could not be checked: ${failure}. ${lessonWarning}`.trim();
   const sentences = abridged(differences, MAX_DIFFERENCES, { show: describeDifference });
-  const parts = [];
+  const parts = lessonWarning ? [lessonWarning] : [];
   if (differences.length) parts.push(`The file differs from the page: ${sentences.join("; ")}.`);
   if (unfinished) parts.push(`Line ${unfinished} had not finished, so the file is unchecked from there on.`);
   return parts.length ? `${SAVED}. ${parts.join(" ")}` : null;
+}
+
+/** Names the steps of a lesson that have a warning, or returns "". Only the steps with text have numbers on the page. */
+function describeWarnedSteps(warned, steps) {
+  const hasText = (index) => steps[index]?.question.length || steps[index]?.answer.length;
+  const numbers = warned.filter(hasText).flatMap((index) => stepNumber(steps, index) || []);
+  const named = conjunction.format(numbers.map(String));
+  const subject = numbers.length > 1 ? `Steps ${named} still have` : numbers.length ? `Step ${named} still has` : "";
+  return warned.length ? `${subject || "The lesson still has"} a warning, which the file’s readers will see too.` : "";
 }
 
 function describeDifference({ line, file_line, shown, printed }) {

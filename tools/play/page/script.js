@@ -70,7 +70,7 @@ function foldedText(entries) {
 /** Says in one sentence why a get returned ERR_DEP. */
 function refusalSummary(timeline, line) {
   const { ids, key } = timeline.entries[line];
-  const { state } = timeline.frames.find((frame) => frame.line === line && frame.isFinal);
+  const { state } = timeline.finalFrame(line);
   const { version, verb } = state.seen(ids[0], key) ?? {};
   const { value } = timeline.write(version);
   return `Client ${ids[0]} ${verb} ${shorten(value)}, which ${nameServers(state.usable(ids[0]))} did not have.`;

@@ -58,7 +58,7 @@ export class Sender {
   run(commands, onReturn) {
     const { timeline, playback } = this;
     const { generation, edition } = this.status();
-    const { earlierLine } = playback;
+    const { earlierLine, shownPulls } = playback;
     const shown = earlierLine === null ? playback.frame.state : playback.target;
     const linesIn = (state) => (Array.isArray(commands) ? commands : commands(state, timeline));
     if (earlierLine === null) playback.skip();
@@ -70,9 +70,9 @@ export class Sender {
       if (!lines.length) {
         if (linesIn(shown).length) throw new Error(OUTDATED);
       } else if (isEarlier && onReturn) {
-        await request("do", { lines, back_to: earlierLine + 1 });
+        await request("do", { lines, back_to: earlierLine + 1, shown_pulls: shownPulls });
         onReturn();
-      } else await request("do", { lines, after: isEarlier ? earlierLine + 1 : null });
+      } else await request("do", { lines, after: isEarlier ? earlierLine + 1 : null, shown_pulls: shownPulls });
       await this.catchUp();
     });
   }

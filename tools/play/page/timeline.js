@@ -75,6 +75,11 @@ export class Timeline {
     return this.frames.findLastIndex((frame) => frame.line <= line);
   }
 
+  /** Returns the frame in which a line's command has finished. Gossip may follow it. */
+  finalFrame(line) {
+    return this.frames.find((frame) => frame.line === line && frame.isFinal);
+  }
+
   /** Returns the cluster after a line. */
   stateAfter(line) {
     return (this.frames[this.endOf(line)] ?? START).state;

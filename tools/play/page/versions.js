@@ -1,8 +1,10 @@
-// The query `versions` (see queries.js), which lists what a server holds or a client remembers.
+// The query `versions` (see queries.js), which lists what a server holds or a client remembers. A script may have it as
+// a line too.
 
 import { abridged } from "../../report/page/omissions.js";
+import { ClockFormat } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { element, paragraph, shorten } from "./elements.js";
+import { byId, element, paragraph, shorten, update } from "./elements.js";
 
 const MAX_KEYS = 20;
 
@@ -31,6 +33,20 @@ function answer({ state, timeline, format }, [digits, key]) {
     ...abridged(found, MAX_KEYS, { show: table, mark: paragraph }),
     !found.length && paragraph(`It has no value${key === undefined ? "" : ` for ${shorten(key)}`}.`),
   ];
+}
+
+/** Draws the card of the latest `versions` line, for the cluster at that line. The card stays during a lesson's step, or
+ *  else until the user's next command. */
+export function renderVersionsLine({ timeline, playback, status, step, command }) {
+  const first = Math.min(step?.firstCommand ?? status.inserted ?? 0, command);
+  const isShown = ({ f, type }, line) => f === "versions" && type === "ok" && line >= first;
+  const line = timeline.entries.slice(0, playback.finished + 1).findLastIndex(isShown);
+  byId("versions").hidden = line < 0;
+  if (line < 0) return;
+  const { plain } = timeline.entries[line];
+  const { state } = timeline.finalFrame(line);
+  const card = answer({ state, timeline, format: new ClockFormat(state) }, plain.split(" ").slice(1));
+  update(byId("versions"), element("h2", {}, `Line ${line + 1}: ${shorten(plain, 30)}`), card);
 }
 
 export const versions = {
