@@ -21,11 +21,9 @@ def test_edit_keeps_the_place(page: Any, play: PlayProcess) -> None:
     for later in ("# Now server 2", "# Both sides"):  # at an answer, and then at a question
         expected = slide()
         for anchor in ("# Client 10 writes", later):
-            edit(page, anchor, NEW_STEP + anchor)
-            assert slide() == expected
-        edit(page, NEW_STEP, "")
-        assert slide() == expected
-        edit(page, NEW_STEP, "")
+            for old, new in ((anchor, NEW_STEP + anchor), (NEW_STEP, "")):
+                edit(page, old, new)
+                assert slide() == expected
         press(page, "PageDown", "Run|Next")
 
 
