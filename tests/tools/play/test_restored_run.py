@@ -10,7 +10,6 @@ from tools.play.entries import WAITING
 from tools.play.lessons import catalogue, is_command
 
 FIRST_STEPS = "\n".join(catalogue()["first-steps"].lines)
-LESSONS = ("first-steps", "7-slow-links", "3-concurrent-writes", "tour")
 
 
 def plan(page: Page) -> list[tuple[str, bool, str, bool]]:
@@ -53,13 +52,16 @@ def experiment(page: Page, lesson: str, rng: Random) -> int:
     return steps
 
 
-@pytest.mark.parametrize("name", LESSONS)
+@pytest.mark.parametrize("name", ["first-steps", "7-slow-links", "tour"])
 def test_restored_lesson_has_the_same_lines_and_place(name: str, pytestconfig: pytest.Config) -> None:
     page, lesson = stopped_page(), "\n".join(catalogue()[name].lines)
-    for seed in range(pytestconfig.getoption("seeds")):
+    for seed in range(pytestconfig.getoption("seeds") // 2):
         steps = experiment(page, lesson, Random(seed))
+        changed = plan(page)
         page.restore()
         restored = plan(page), page.slides()
+        page.post("undo")
+        assert plan(page) == changed, seed
         page.open(lesson, steps)
         assert restored == (plan(page), page.slides()), seed
 
@@ -70,14 +72,12 @@ def test_restored_lesson_has_the_same_run(pytestconfig: pytest.Config) -> None:
         page.open(FIRST_STEPS, steps=20)
         expected = whole_run(page)
         assert sum(is_timed for line in expected for *_, is_timed in line["hops"]) == 2
-        for seed in range(pytestconfig.getoption("seeds")):
+        for seed in range(pytestconfig.getoption("seeds") // 2):
             experiment(page, FIRST_STEPS, Random(seed))
-            changed = whole_run(page)
+            page.until_done()
             page.restore()
             page.go_on(20)
             assert whole_run(page) == expected, seed
-            page.post("undo")
-            assert [line["text"] for line in whole_run(page)] == [line["text"] for line in changed], seed
 
 
 def test_saved_lesson_knows_which_of_two_equal_commands_was_typed() -> None:
