@@ -12,8 +12,8 @@ from random import Random
 import pytest
 from support.play_requests import Page, stopped_page
 
-from tools.play.lesson_file import ADDED
-from tools.play.lessons import LET_GOSSIP, catalogue
+from tools.play.lesson_file import ADDED, KEPT
+from tools.play.lessons import LET_GOSSIP, SAVE_NOTE, catalogue
 
 FIRST_STEPS = "\n".join([*catalogue()["first-steps"].lines, ""])
 OWN = """\
@@ -436,6 +436,69 @@ def test_step_that_is_added_after_the_place_waits_and_hides_no_change(page: Page
     page.go_on()
     page.edit("# That is", "# Any shape?\nget 10 shape\n# Answer: no.\n\n# That is")
     assert (page.waiting()[0], page.warnings()) == ("get 10 shape", "..!.")
+
+
+def typed(page: Page) -> list[str]:
+    return [entry["text"] for entry in page.entries() if not entry["in_lesson"]]
+
+
+def test_typed_command_is_the_users_until_text_is_written_for_it(page: Page) -> None:
+    page.open(NARRATED, steps=1)
+    page.type("versions 0", "stabilize")
+    page.go_on(2)
+    page.type("get 10 shape")
+    assert typed(page) == ["versions 0", "stabilize", "get 10 shape"]
+
+    page.open(OWN, steps=1)
+    page.type("versions 0", "stabilize")
+    page.go_on(2)
+    page.type("get 10 shape")
+    page.post("keep-changes")
+    page.write([*page.lines(), "", "#> a note"])
+    assert typed(page) == ["versions 0", "get 10 shape"]
+    page.write([*page.lines(), "# That was no colour."])
+    assert typed(page) == ["versions 0"]
+
+
+def test_restore_keeps_notes_spellings_and_a_step_before_the_closing_text(page: Page) -> None:
+    lesson = f"{OWN}\n# That is all.\n"
+    changes = ("put 10", "PUT 10"), ("# That is", "# Any shape?\nget 10 shape\n# Answer: no.\n\n# That is")
+    page.open(lesson, steps=1)
+    page.type("# my note")
+    page.edit("printStore 1\n", "printStore 1\nprintStore 0\n")
+    for old, new in changes:
+        page.edit(old, new)
+        lesson = lesson.replace(old, new)
+    page.restore()
+    assert page.lines() == lesson.replace("get 11 colour", "#> my note\nget 11 colour").splitlines()
+
+
+def test_command_before_the_closing_text_is_a_change(page: Page) -> None:
+    page.open(f"{OWN}\n# That is all.\n")
+    page.edit("# That is", "put 11 colour pink\n# That is")
+    assert page.warnings("That is all") == "!"
+
+
+def test_comment_below_an_outdated_answer_comes_and_goes(page: Page) -> None:
+    page.open(OWN)
+    page.edit("colour red", "colour pink")
+    page.edit("# Answer: red.\n", "# Answer: red.\n# Look.\n")
+    page.edit("# Look.\n", "")
+    assert page.warnings() == "!!!"
+
+
+def test_changed_bundled_lesson_warns_also_if_it_is_pasted(page: Page) -> None:
+    page.open("joinServer 0")
+    page.write(FIRST_STEPS.replace("colour green", "colour mint").splitlines())
+    assert page.warnings() == "......!"
+    assert KEPT not in page.save()
+
+
+def test_note_on_an_added_command_reaches_past_another(page: Page) -> None:
+    text = OWN.replace("get 11", f"{ADDED}\n{SAVE_NOTE}gave something else\nget 10 shape\nget 11")
+    page.open(OWN)
+    page.write(text.splitlines())
+    assert (page.warnings(), typed(page)) == (".!!", ["get 10 shape"])
 
 
 def test_versions_is_no_change(page: Page) -> None:
