@@ -94,10 +94,14 @@ export function allClocks(run, number) {
 /** Returns "S1" for server 1, and "S1′" for its second incarnation. */
 const heading = (replica) => `S${replica.replace(/, incarnation ([2-4])$/, (_, number) => "′″‴"[number - 2])}`;
 
-/** Returns a table with a column per replica. In a row with *against*, the entries that differ from it are marked. */
+/**
+ * Returns a table with a column per replica, or a sentence if no column is left to show. In a row with *against*, the
+ * entries that differ from it are marked.
+ */
 function clockTable(run, corner, rows, name) {
   const used = new Set(rows.flatMap(({ clock }) => [...run.countersOf(clock).keys()]));
   const replicas = d3.range(run.replicas.length).filter((one) => run.replicas.length <= MAX_COLUMNS || used.has(one));
+  if (!replicas.length) return paragraph("Every entry is 0.");
   const row = ({ label, remark, clock, against = clock }) => {
     const [own, other] = [run.countersOf(clock), run.countersOf(against)];
     const cells = replicas.map((replica) =>
@@ -122,5 +126,6 @@ function clockTable(run, corner, rows, name) {
     element("thead", {}, element("tr", {}, heads)),
     element("tbody", {}, rows.map(row)),
   );
-  return element("div", { tabindex: 0, role: "group", "aria-label": name }, table);
+  const omitted = replicas.length < run.replicas.length ? element("small", {}, "All other entries are 0.") : null;
+  return element("div", { tabindex: 0, role: "group", "aria-label": name }, table, omitted);
 }

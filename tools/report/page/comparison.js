@@ -2,7 +2,7 @@
 
 import { byId, count, element, listItem } from "./elements.js";
 import { listenToPrinter } from "./export.js";
-import { keepInUrl } from "./permalink.js";
+import { keepInUrl, pageLink } from "./permalink.js";
 import { Script } from "./script.js";
 import { closeMenu, listenToDisplay } from "./toolbar.js";
 import { listenToKeys, View } from "./view.js";
@@ -94,11 +94,12 @@ function compare(runs) {
 }
 
 function showDifferences(container, { first, stores, unaligned }, lines, go) {
-  const items = [stores, first, unaligned]
-    .filter(Boolean)
-    .map(([position, sentence]) =>
-      listItem(element("button", { class: "link", onclick: () => go(lines[position]) }, "show"), ` ${sentence}`),
-    );
+  const items = [stores, first, unaligned].filter(Boolean).map(([position, sentence]) =>
+    listItem(
+      pageLink("show", () => go(lines[position])),
+      ` ${sentence}`,
+    ),
+  );
   if (!items.length) items.push(listItem("Both runs had the same output, and the same stores after every line."));
   container.replaceChildren(
     element("p", { class: "verdict" }, element("strong", {}, first || stores ? "First difference" : "No difference")),

@@ -3,7 +3,7 @@
 import { allClocks, clockSection, stepSection } from "./clocks.js";
 import { count, duration, element, joined, listItem, paragraph, shorten } from "./elements.js";
 import { abridged } from "./omissions.js";
-import { saveViewState } from "./permalink.js";
+import { pageLink, saveViewState } from "./permalink.js";
 import { siblingSections } from "./siblings.js";
 import { describeMessage } from "./tooltip.js";
 
@@ -23,7 +23,7 @@ export class Details {
 
   /** Returns a link to an event. */
   link(number, text) {
-    return element("button", { class: "link", onclick: () => this.select(number) }, text);
+    return pageLink(text, () => this.select(number));
   }
 
   /** Turns each "line N" in the explanation of an operation into a link, unless it is a line of another script. */

@@ -1,5 +1,7 @@
 // Keeps the page's view state in the URL fragment, so that a reload or a link restores it. view-state.js lists its fields.
 
+import { element } from "./elements.js";
+
 // Browsers reject frequent URL changes, as when a key is held down. But a change that waits is lost in a reload.
 const BURST = 30; // changes that may follow each other at once
 const INTERVAL = 500; // milliseconds between the ones after them
@@ -52,6 +54,21 @@ export async function saveViewState() {
   const wait = nextChange - performance.now();
   await (wait > 0 && new Promise((resolve) => setTimeout(resolve, wait)));
   isScheduled = false;
+  changeUrl("replaceState");
+}
+
+/** Returns a link within the page, which calls *go*. The browser's Back button returns from it, as from any link. */
+export function pageLink(text, go) {
+  const onclick = () => {
+    changeUrl("replaceState"); // a change may still be waiting
+    go();
+    changeUrl("pushState");
+  };
+  return element("button", { class: "link", onclick }, text);
+}
+
+/** Calls a *method* of `history` with the URL of the current view, unless the page has that URL already. */
+function changeUrl(method) {
   const url = new URL(location.href);
   const changed = fields.filter((field) => !isUsual(field));
   url.hash = new URLSearchParams(changed.map(({ name, get }) => [name, get()]));
@@ -59,7 +76,7 @@ export async function saveViewState() {
   if (url.href === location.href) return;
   nextChange = Math.max(nextChange, performance.now() - BURST * INTERVAL) + INTERVAL;
   try {
-    history.replaceState(null, "", url);
+    history[method](null, "", url);
   } catch {
     // The URL keeps the previous state, and the page works anyway.
   }

@@ -2,6 +2,7 @@
 
 import { count, duration, element, listItem, paragraph } from "./elements.js";
 import { abridged } from "./omissions.js";
+import { pageLink } from "./permalink.js";
 
 const MAX_LINES = 8; // of a verdict or of outcomes
 
@@ -67,7 +68,7 @@ function verdictDetail({ verdict, why, operations }) {
 function item({ event, line, text }, select) {
   if (event === null) return listItem(text);
   return listItem(
-    element("button", { class: "link", onclick: () => select(event) }, line ? `line ${line}` : "show"),
+    pageLink(line ? `line ${line}` : "show", () => select(event)),
     `: ${text}`,
   );
 }

@@ -23,6 +23,7 @@ def test_every_concurrent_write_is_listed(conflicts: Path, chromium: Any) -> Non
             "blue later, wins 0 0 1",
             "white later, wins 1 0 2",
         ]
+        assert "other entries" not in page.inner_text("#details")
         assert not page.locator("#details .tracing").is_visible()
         page.locator(".clocks button", has_text="white").click()
         assert page.locator(".clocks button").all_inner_texts() == ["green"]
@@ -66,6 +67,16 @@ def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
         assert page.locator(".clocks tbody button").count() == 12
         page.click("text=show all 30")
         assert page.locator(".clocks tbody button").count() == 30
+
+
+def test_table_says_which_entries_it_leaves_out(chromium: Any, tmp_path: Path) -> None:
+    script = "".join(f"joinServer {n}\n" for n in range(7)) + "joinClient 10 3\nget 10 k\nput 10 k v\n"
+    with opened(chromium, reported(script, tmp_path, "--gossip-interval", "0")) as page:
+        page.locator("#lines button", has_text="get 10 k").click()
+        assert rows(page, ".step") == [] and "Every entry is 0." in page.inner_text(".step")
+        page.locator("#lines button", has_text="put 10 k v").click()
+        assert rows(page, ".step") == ["before 0", "from server 3 1", "after 1"]
+        assert "All other entries are 0." in page.inner_text(".step")
 
 
 def test_clocks_of_six_servers_are_not_clipped(chromium: Any, tmp_path: Path) -> None:

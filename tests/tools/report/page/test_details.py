@@ -10,10 +10,14 @@ from support.reports import mark
 from base.diagnostics.tracing import read_run, with_vector_clocks
 
 
-@pytest.mark.long
-def test_line_numbers_are_links(page: Any) -> None:
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_back_returns_from_the_link_to_a_line(page: Any) -> None:
     page.locator("#details .why button", has_text="line 16").click()
     assert page.locator("#details .big").inner_text() == "put password mellon"
+    page.keyboard.press("n")  # only a link adds to the history
+    for move, heading in (("back", "get password → ERR_DEP"), ("forward", "breakConnection 10 0")):
+        page.evaluate(f"history.{move}()")
+        page.locator("#details .big", has_text=heading).wait_for()
 
 
 def test_err_dep_explanation(small: Any) -> None:
