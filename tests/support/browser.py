@@ -8,6 +8,9 @@ import pytest
 
 from scripts.dev.browser import NoBrowserError, launched, started_playwright
 
+BROWSERS = ("chromium", pytest.param("firefox", marks=pytest.mark.search))
+"""For a test that CI runs only in Chromium. Firefox takes several times the CPU time."""
+
 
 @pytest.fixture(scope="session")
 def playwright() -> Iterator[Any]:

@@ -6,6 +6,8 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from scripts.dev.browser import closed_on_failure
 from scripts.dev.driver import LIMIT_SECONDS
 from support.clicks import EVENT_CLOCK
@@ -22,7 +24,7 @@ LOW_LAPTOP = {"width": 1366, "height": 650}
 PHONE = {"width": 390, "height": 780}
 
 HIGHEST_SPEED = 4
-SKIPPING_SPEED = 40
+SKIPPING_SPEED = 400
 """Faster than the page offers. Each message is still drawn, but only for a frame, which saves most of the CPU time."""
 
 BRANCH_UNDO = "#notice button:text('Undo')"
@@ -52,6 +54,11 @@ OVERLAPS = """(allowsLines) => {
     return [...touching, ...hit(".labels text", allowsLines ? bodies : [...lines, ...bodies]), ...messages];
 }"""
 """A script that returns the labels and messages that touch something else. With true, lines may cross labels."""
+
+
+def starting_with(lesson: str) -> pytest.MarkDecorator:
+    """Make the fixture `play` start with a lesson. That is cheaper than `open_lesson`, which needs a second cluster."""
+    return pytest.mark.parametrize("play", [lesson], indirect=True)
 
 
 @contextmanager
@@ -174,13 +181,14 @@ def press(page: Any, key: str, label: str) -> None:
     shown(page)
 
 
-def pause_at_a_message(page: Any) -> None:
-    """Have Pause pressed as soon as the next message is drawn."""
-    page.evaluate("""new MutationObserver((_, observer) => {
-        if (!stage.querySelector(".message")) return;
+def pause_at_a_message(page: Any, selector: str = ".message") -> None:
+    """Have Pause pressed as soon as the next matching message is drawn."""
+    script = """selector => new MutationObserver((_, observer) => {
+        if (!stage.querySelector(selector)) return;
         observer.disconnect();
         pause.onclick();
-    }).observe(stage, {childList: true, subtree: true})""")
+    }).observe(stage, {childList: true, subtree: true})"""
+    page.evaluate(script, selector)
 
 
 def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
@@ -190,9 +198,8 @@ def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
     shown(page, len(play.until_done()))
 
 
-def skip_steps(play: PlayProcess, name: str, count: int) -> None:
-    """Open a lesson and run *count* steps, without a page."""
-    play.post("lesson", name=name)
+def skip_steps(play: PlayProcess, count: int) -> None:
+    """Run *count* steps of the current lesson, without a page."""
     for _ in range(count):
         play.post("go-on")
 

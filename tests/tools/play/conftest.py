@@ -6,13 +6,14 @@ from typing import Any
 
 import pytest
 from support.play_page import SKIPPING_SPEED, OpenPage, shown, visited
-from support.playing import INITIAL_LINES, PlayProcess, played
+from support.playing import PlayProcess, played
 
 
 @pytest.fixture
-def play(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PlayProcess]:
-    """Start play with a new script."""
-    with played(tmp_path_factory.mktemp("play")) as process:
+def play(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[PlayProcess]:
+    """Start play with a new script, or with the lesson that `starting_with` names."""
+    arguments = [request.param] if hasattr(request, "param") else []
+    with played(tmp_path_factory.mktemp("play"), *arguments) as process:
         process.until_done()
         yield process
 
@@ -28,7 +29,7 @@ def page(playwright: Any, play: PlayProcess, speed: int, request: pytest.Fixture
     """Open the page with reduced motion, which needs less CPU, in Chromium unless the test names another browser."""
     browser = request.getfixturevalue(getattr(request, "param", "chromium"))
     with visited(browser, play.address, speed, reduced_motion="reduce") as tab:
-        shown(tab, INITIAL_LINES)
+        shown(tab, len(play.until_done()))
         yield tab
 
 

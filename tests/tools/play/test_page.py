@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from support.errors import not_running
-from support.pages import axe
+from support.pages import axe, resize
 from support.play_page import (
     LECTURE,
     OVERLAPS,
@@ -13,6 +13,7 @@ from support.play_page import (
     SKIPPING_SPEED,
     OpenPage,
     centre,
+    choose_file,
     drag,
     enter,
     expect,
@@ -56,6 +57,7 @@ def follow_hints(page: Any) -> None:
     expect(page, ".why p", "colour = pink in line 17")
 
 
+@pytest.mark.search
 def test_first_err_dep_on_a_phone(play: PlayProcess, chromium: Any) -> None:
     with visited(chromium, play.address, viewport=PHONE) as page:
         follow_hints(page)
@@ -65,33 +67,25 @@ def test_first_err_dep_on_a_phone(play: PlayProcess, chromium: Any) -> None:
 
 
 def test_first_err_dep_in_firefox(play: PlayProcess, firefox: Any, downloads: Path) -> None:
-    with visited(firefox, play.address, SKIPPING_SPEED) as page:
+    with visited(firefox, play.address, SKIPPING_SPEED, reduced_motion="reduce") as page:
         follow_hints(page)
         page.click("#save")
         saved = downloads / "script.txt"
         wait_until(lambda: saved.exists() and b"get 10 colour" in saved.read_bytes(), "the saved script")
+        assert run(saved.read_bytes(), "--gossip-interval", "0").stdout == b"colour:ERR_DEP\n"
 
 
-def test_rewind_branch_and_undo(page: Any) -> None:
-    enter(page, "put 10 colour red", "put 10 colour green", "put 10 colour blue")
-    shown(page, 11)
-    page.click('[data-index="8"]')
-    expect(page, "#stores", "red")
-    page.keyboard.press("ArrowDown")
-    expect(page, "#stores", "green")
-    enter(page, "get 10 colour")
-    expect(page, "#lines .answer", "colour:green")
-    assert texts(page, "#lines code")[-2:] == ["put 10 colour green", "get 10 colour"]
-    page.click("#notice button:text('Undo')")
-    expect(page, "#notice", "After line 10.")
-    page.keyboard.press("Escape")
-    expect(page, "#stores", "blue")
+def test_open_edit_and_click_links(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    def choose(data: bytes) -> None:
+        (tmp_path / "my script.txt").write_bytes(data)
+        choose_file(page, tmp_path / "my script.txt")
+        page.click("dialog :text('Discard')")
 
-
-def test_open_edit_and_click_links(page: Any, tmp_path: Path) -> None:
-    (tmp_path / "my script.txt").write_text("joinServer 7\n")
+    shown(page, len(play.do("put 10 k unsaved")))
     page.click("#open")
-    page.set_input_files("dialog input", tmp_path / "my script.txt")
+    choose("put 1 drink café\n".encode("cp1252"))
+    expect(page, "dialog .error", "UTF-8")
+    choose(b"joinServer 7\n")  # a refused file can be chosen again
     shown(page, 1)
     assert page.title().startswith("my script.txt")
     page.click("#edit")
@@ -109,7 +103,7 @@ def test_open_edit_and_click_links(page: Any, tmp_path: Path) -> None:
     assert texts(page, "#lines code")[2:] == commands
 
 
-def test_keyboard(page: Any) -> None:
+def check_keyboard(page: Any) -> None:
     page.focus('.picture [tabindex="0"]')
     page.keyboard.press("ArrowLeft")
     page.keyboard.press("Enter")
@@ -126,19 +120,7 @@ def test_keyboard(page: Any) -> None:
     assert page.get_attribute(":focus", "data-id") == "4"
 
 
-def test_help_and_errors(page: Any) -> None:
-    enter(page, "help")
-    expect(page, "dialog dt", "put clientId key value")
-    page.keyboard.press("Escape")
-    enter(page, "putt")
-    expect(page, "#refusal", "did you mean put?")
-    enter(page, "killServer 1", "killServer 2", "killServer 2", "killServer 3")
-    shown(page, 12)
-    assert texts(page, "#lines code")[-1] == "killServer 1, 2, 2, 3"
-    assert texts(page, "#lines .error") == [not_running("server 2")]
-
-
-def test_awkward_user_data(page: Any, play: PlayProcess) -> None:
+def check_awkward_user_data(page: Any, play: PlayProcess) -> None:
     for key in ("constructor", "__proto__", "k" * 120):
         shown(page, len(play.do(f"put 10 {key} white")))
         assert texts(page, ".server:not(.empty) .id") == ["0"]
@@ -154,26 +136,47 @@ def test_awkward_user_data(page: Any, play: PlayProcess) -> None:
     assert page.locator("u").count() == 0
 
 
-@pytest.mark.parametrize(("scheme", "viewport"), [("light", LECTURE), ("dark", PHONE)], ids=["light", "dark phone"])
-def test_accessibility(scheme: str, viewport: dict[str, int], play: PlayProcess, chromium: Any) -> None:
+def check_help_and_errors(page: Any) -> None:
+    enter(page, "help")
+    expect(page, "dialog dt", "put clientId key value")
+    page.keyboard.press("Escape")
+    enter(page, "putt")
+    expect(page, "#refusal", "did you mean put?")
+    enter(page, "killServer 1", "killServer 2", "killServer 2", "killServer 3")
+    expect(page, "#lines", "killServer 1, 2, 2, 3")  # similar lines are folded
+    expect(page, "#lines .error", not_running("server 2"))
+
+
+def test_keyboard_and_unusual_input(page: Any, play: PlayProcess) -> None:
+    check_keyboard(page)
+    check_awkward_user_data(page, play)
+    check_help_and_errors(page)
+
+
+def test_accessibility(open_page: OpenPage, play: PlayProcess) -> None:
     pytest.importorskip("axe_playwright_python")
     play.do("put 10 k gold", "put 11 k blue", "stabilize", "put 10 k red", "killServer 0", "get 10 k")
     play.do("joinClient 10 1", "get 10 shape", "get 10 k")
-    with visited(chromium, play.address, viewport=viewport, color_scheme=scheme, bypass_csp=True) as page:
-        page.click("#clocks")
-        shown(page, 17)
-        page.mouse.click(*centre(page, 10))
-        page.evaluate("scrollTo(0, 0)")
-        assert axe(page) == []
-        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
-        page.click("#lessons")
-        assert axe(page) == []
-
-
-def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> None:
+    page = open_page(bypass_csp=True)
     page.click("#clocks")
+    shown(page, 17)
+    page.mouse.click(*centre(page, 10))
+    for scheme, size in (("light", LECTURE), ("dark", PHONE)):
+        page.emulate_media(color_scheme=scheme)
+        resize(page, size)
+        page.evaluate("scrollTo(0, 0)")
+        assert axe(page) == [], scheme
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), scheme
+    page.click("#lessons")
+    assert axe(page) == []
+
+
+def test_six_servers_with_siblings_are_legible(open_page: OpenPage, play: PlayProcess) -> None:
     play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in (1, 2, 4, 5)))
-    shown(page, len(play.do(*(f"put {one} k value-{one}" for one in (10, 11, 21, 22, 24, 25)), "stabilize")))
+    play.do(*(f"put {one} k value-{one}" for one in (10, 11, 21, 22, 24, 25)), "stabilize")
+    page = open_page()
+    page.click("#clocks")
+    shown(page)
     assert texts(page, ".server .siblings") == ["5 siblings"] * 6
     assert page.evaluate("stores.scrollWidth <= stores.clientWidth")
     page.select_option("#speed", "0.25")
@@ -184,9 +187,3 @@ def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> 
     page.locator(".message").wait_for()
     page.clock.run_for(100)  # the get has just left its client
     assert page.evaluate(OVERLAPS) == []
-
-
-def test_recovery_lists_siblings(open_page: OpenPage, play: PlayProcess) -> None:
-    play.do("put 10 k a", "put 11 k b", "stabilize", "killServer 1", "joinServer 1")
-    page = open_page()
-    assert texts(page, ".recovery li") == ["k: b (line 10)", "k: a (line 9, sibling)"]

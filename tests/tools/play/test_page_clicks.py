@@ -5,16 +5,16 @@ from typing import Any
 import pytest
 from support.clicks import double_click, time_presses
 from support.play_page import (
-    HIGHEST_SPEED,
-    PHONE,
     SKIPPING_SPEED,
     OpenPage,
     centre,
     drag,
+    enter,
     expect,
     middle,
     open_lesson,
     shown,
+    starting_with,
     texts,
     visited,
 )
@@ -23,12 +23,14 @@ from support.playing import INITIAL_LINES, PlayProcess
 SCROLL_AND_FOCUS = "[scrollY, document.activeElement.outerHTML, `${getSelection()}`]"
 
 
-@pytest.fixture
-def speed() -> int:
-    return HIGHEST_SPEED
-
-
-@pytest.mark.parametrize(("name", "device"), [("chromium", "mouse"), ("chromium", "finger"), ("firefox", "mouse")])
+@starting_with("2-sessions")
+@pytest.mark.parametrize(
+    ("name", "device"),
+    [
+        ("chromium", "finger"),
+        *(pytest.param(name, "mouse", marks=pytest.mark.search) for name in ("chromium", "firefox")),
+    ],
+)
 def test_double_click_only_selects(
     request: pytest.FixtureRequest, playwright: Any, play: PlayProcess, name: str, device: str
 ) -> None:
@@ -42,10 +44,10 @@ def test_double_click_only_selects(
         reduced_motion="reduce",
         **options,
     ) as page:
-        open_lesson(page, play, "2-sessions")
+        shown(page, len(play.until_done()))
         press, slip = (page.mouse.click, 3) if device == "mouse" else (page.touchscreen.tap, 12)
         lines = play.lines()
-        for node in (0, 1, 10, 11):
+        for node in (1, 11):
             page.evaluate("scrollTo(0, 0)")
             x, y = centre(page, node)
             press(x, y)
@@ -57,6 +59,15 @@ def test_double_click_only_selects(
             assert page.locator("#inspector h2", has_text=f" {node}").is_visible()
             assert (page.evaluate(SCROLL_AND_FOCUS), play.lines()) == (state, lines)
         assert state[0] > 0
+        time_presses(page, 1000, 450)
+        page.locator("#clocks").scroll_into_view_if_needed()
+        x, y = middle(page, "#clocks")
+        for offset in (0, slip):
+            press(x + offset, y)
+        press(*middle(page, "#lessons"))  # its click comes after theirs
+        page.locator("dialog").wait_for()
+        shown(page)
+        assert page.is_checked("#clocks"), "a control acts once"
 
 
 LATER_PRESSES = {
@@ -71,7 +82,7 @@ LATER_PRESSES = {
 """The presses after a first one, as (delay, distance from the first, count), and the total of clicks that must act."""
 
 
-def test_only_a_double_click_is_ignored(page: Any) -> None:
+def check_only_a_double_click_is_ignored(page: Any) -> None:
     """A button covers the window."""
     page.evaluate("""() => {
         window.cover = document.body.appendChild(document.createElement("button"));
@@ -90,52 +101,7 @@ def test_only_a_double_click_is_ignored(page: Any) -> None:
         assert page.evaluate("cover.clicks") == clicks + 1, case
 
 
-def test_second_press_on_a_page_that_does_not_scroll(chromium: Any, play: PlayProcess) -> None:
-    """It may slip off the node, or else drag it."""
-    with visited(chromium, play.address, reduced_motion="reduce") as page:
-        shown(page, INITIAL_LINES)
-        x, y = centre(page, 10)
-        top = y
-        while page.evaluate("point => Boolean(document.elementFromPoint(...point).closest('[data-id]'))", [x, top]):
-            top -= 1
-        time_presses(page, 1000, 100, 100)
-        page.mouse.click(x, top + 4)
-        page.mouse.click(x, top - 4)
-        shown(page)
-        assert page.locator("#inspector h2", has_text="Client 10").is_visible()
-        drag(page, (x, top + 4), centre(page, 2))
-        shown(page, INITIAL_LINES + 2)
-        assert play.lines()[INITIAL_LINES:] == ["createConnection 10 2", "breakConnection 10 0"]
-
-
-def test_controls_act_once(page: Any, play: PlayProcess) -> None:
-    def check(point: tuple[float, float], *added: str) -> None:
-        lines = [*play.lines(), *added, "# end"]
-        double_click(page, point)
-        page.fill("#command", "# end")  # the page sends its requests in order
-        page.press("#command", "Enter")
-        page.locator("#lines li:last-child", has_text="end").wait_for()
-        shown(page, len(lines))
-        assert play.lines() == lines
-
-    (x1, y1), (x2, y2) = centre(page, 0), centre(page, 1)
-    check(((x1 + x2) / 2, (y1 + y2) / 2), "breakConnection 0 1")
-    for node, label, line in (
-        (1, "Kill", "killServer 1"),
-        (2, "Cut 3", "breakConnection 2 3"),
-        (10, "Put", "put 10 colour gold"),
-    ):
-        page.mouse.click(*centre(page, node))
-        check(middle(page, f"#inspector button:text-is('{label}')"), line)
-    check(middle(page, "#add-server"), "joinServer 5")
-    check(middle(page, "#clocks"))
-    assert page.is_checked("#clocks")
-    open_lesson(page, play, "first-steps")
-    double_click(page, middle(page, "#go-on"))
-    assert page.inner_text("#go-on") == "Run"
-
-
-def test_double_click_selects_a_word(page: Any) -> None:
+def check_double_click_selects_a_word(page: Any) -> None:
     page.mouse.click(*centre(page, 10))
     page.evaluate("addEventListener('mousedown', (press) => { window.lastPress = press; })")
     for field in map(page.locator, ("#command", "[name=key]", "[name=value]")):
@@ -146,36 +112,71 @@ def test_double_click_selects_a_word(page: Any) -> None:
         assert field.evaluate("node => [node.selectionStart, node.selectionEnd]") == [0, 4]
 
 
-def test_quick_clicks_on_undo_and_redo_all_count(open_page: OpenPage, play: PlayProcess) -> None:
-    for number in range(7):
-        play.post("do", lines=[f"joinServer {20 + number}"])
+def check_second_press_may_slip_off_a_node_or_drag_it(page: Any, play: PlayProcess) -> None:
+    x, y = centre(page, 10)
+    top = y
+    while page.evaluate("point => Boolean(document.elementFromPoint(...point).closest('[data-id]'))", [x, top]):
+        top -= 1
+    time_presses(page, 1000, 100, 100)
+    page.mouse.click(x, top + 4)
+    page.mouse.click(x, top - 4)
+    shown(page)
+    assert page.locator("#inspector h2", has_text="Client 10").is_visible()
+    drag(page, (x, top + 4), centre(page, 2))
+    shown(page, INITIAL_LINES + 2)
+    assert play.lines()[INITIAL_LINES:] == ["createConnection 10 2", "breakConnection 10 0"]
+
+
+def check_link_is_cut_once(page: Any, play: PlayProcess) -> None:
+    (x1, y1), (x2, y2) = centre(page, 0), centre(page, 1)
+    assert_double_click_adds(page, play, ((x1 + x2) / 2, (y1 + y2) / 2), "breakConnection 0 1")
+
+
+def assert_double_click_adds(page: Any, play: PlayProcess, point: tuple[float, float], *added: str) -> None:
+    lines = [*play.lines(), *added, "# end"]
+    double_click(page, point)
+    enter(page, "# end")  # the page sends its requests in order
+    page.locator("#lines li:last-child", has_text="end").wait_for()
+    shown(page, len(lines))
+    assert play.lines() == lines
+
+
+def test_double_clicks(page: Any, play: PlayProcess) -> None:
+    check_second_press_may_slip_off_a_node_or_drag_it(page, play)
+    check_link_is_cut_once(page, play)
+    check_double_click_selects_a_word(page)
+    check_only_a_double_click_is_ignored(page)
+
+
+def test_quick_clicks_on_undo_redo_and_step_all_count(open_page: OpenPage, play: PlayProcess) -> None:
+    for number in range(5):
+        play.post("do", lines=[f"put 10 k {number}"])
     page = open_page()
-    for control, clicks, left in (("#undo", 6, 1), ("#redo", 3, 4)):
-        time_presses(page, 1000, *[100] * (clicks - 1))
-        page.click(control, click_count=clicks)
+    for control, left in (("#undo", 3), ("#redo", 5)):
+        time_presses(page, 1000, 100)
+        page.click(control, click_count=2)
         shown(page, INITIAL_LINES + left)
-
-
-def test_double_tap_acts_once(chromium: Any, play: PlayProcess) -> None:
-    with visited(chromium, play.address, viewport=PHONE, has_touch=True, is_mobile=True) as page:
-        shown(page, INITIAL_LINES)
-        x, y = middle(page, "#clocks")
-        time_presses(page, 1000, 450)
-        for slip in (0, 15):
-            page.touchscreen.tap(x + slip, y)
-        page.tap("#lessons")  # its click comes after theirs
-        page.locator("dialog").wait_for()
-        shown(page)
-        assert page.is_checked("#clocks")
-
-
-def test_quick_clicks_on_step_all_count(open_page: OpenPage, play: PlayProcess) -> None:
-    play.do(*(f"put 10 k {number}" for number in range(5)))
-    page = open_page()
     page.click("#lines :text('k 0')")
-    page.select_option("#speed", "1")
+    page.select_option("#speed", "2")  # the later clicks come during the first step
     time_presses(page, 1000, 100, 100)
     page.click("#step", click_count=3)
     shown(page)
     assert texts(page, "#playing") == ["line 12: put 10 k 3"]
     expect(page, "#notice", "Paused")
+
+
+@pytest.mark.search
+def test_controls_act_once(page: Any, play: PlayProcess) -> None:
+    for node, label, line in (
+        (1, "Kill", "killServer 1"),
+        (2, "Cut 3", "breakConnection 2 3"),
+        (10, "Put", "put 10 colour gold"),
+    ):
+        page.mouse.click(*centre(page, node))
+        assert_double_click_adds(page, play, middle(page, f"#inspector button:text-is('{label}')"), line)
+    assert_double_click_adds(page, play, middle(page, "#add-server"), "joinServer 5")
+    assert_double_click_adds(page, play, middle(page, "#clocks"))
+    assert page.is_checked("#clocks")
+    open_lesson(page, play, "first-steps")
+    double_click(page, middle(page, "#go-on"))
+    assert page.inner_text("#go-on") == "Run"

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from support.pages import resize
 from support.play_page import (
     LOW_LAPTOP,
@@ -11,11 +12,12 @@ from support.play_page import (
     centre,
     enter,
     expect,
-    open_lesson,
+    pause_at_a_message,
     rows,
     run_step,
     shown,
     skip_steps,
+    starting_with,
     texts,
 )
 from support.playing import PlayProcess
@@ -26,8 +28,8 @@ def clocks(page: Any, *node_ids: int) -> list[str]:
     return [page.text_content(f'[data-id="{node_id}"] .node-clock') for node_id in node_ids]
 
 
-def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "3-concurrent-writes")
+@starting_with("3-concurrent-writes")
+def test_concurrent_writes_lesson(page: Any) -> None:
     assert set(texts(page, ".node-clock")) == {"[0, 0, 0]"}
     run_step(page)
     assert clocks(page, 0, 1, 2) == clocks(page, 10, 11, 12) == ["[1, 0, 0]", "[0, 1, 0]", "[0, 0, 1]"]
@@ -60,10 +62,12 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     assert texts(page, ".server .siblings") == ["sibling: blue"] * 3
 
 
+@starting_with("3-concurrent-writes")
 def test_version_vector_lags_behind_the_clock(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "3-concurrent-writes", 6)
+    skip_steps(play, 6)
     page = open_page()
     assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round [2, 1, 2]"])
+    shown(page, len(play.do("get 11 colour")))
     run_step(page)
     assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]
     expect(page, ".exchange p", "Its version vector [2, 1, 3]")
@@ -73,11 +77,18 @@ def test_version_vector_lags_behind_the_clock(open_page: OpenPage, play: PlayPro
     fill = "node => getComputedStyle(node).fill"
     assert len({page.locator(kind).first.evaluate(fill) for kind in (".node-clock text", ".write-clock")}) == 2
 
+    shown(page, len(play.do("get 11 colour")))
+    page.click("#deviation :text('Restore')")
+    page.locator("#deviation").wait_for(state="hidden")
+    shown(page, len(play.until_done()))
+    assert texts(page, "#keys [aria-checked=true]") == ["shape"], "the restored lesson shows its own key"
 
-def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
-    page.click("#clocks")
+
+def test_err_dep_comparisons(open_page: OpenPage, play: PlayProcess) -> None:
     play.do("put 10 k old", "stabilize", "joinServer 5", "put 11 k rival", "put 10 k new", "breakConnection 10 0")
     play.do("joinClient 10 1", "joinClient 10 3", "joinClient 10 5", "get 10 k")
+    page = open_page()
+    page.click("#clocks")
     shown(page, 18)
     rule = "Client 10 wrote new and must never read an older value (Read Your Writes)."
     assert texts(page, ".refused") == [
@@ -99,21 +110,31 @@ def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
 
 
 def test_server_passes_on_what_its_clients_knew(page: Any, play: PlayProcess) -> None:
+    """Server 0 only hears of a, through client 11. Client 10 reads b, and writes c."""
     page.click("#clocks")
-    shown(page, len(play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 k b", "put 10 k c")))
-    assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 –", "b 1 0 0 1 0 –", "c 2 0 0 1 0 –"]
-    assert texts(page, ".ordered") == ["b happened before c, so it is replaced."]
-    expect(page, ".put", "merges [0, 0, 0, 1, 0] into its clock and adds 1 to S0: [0, 0, 0, 0, 0] → [1, 0, 0, 1, 0]")
+    pause_at_a_message(page, ".message.ok")
+    play.do("put 11 k a")
+    page.locator(".message.ok").dispatch_event("pointerdown")
+    expect(page, "#message", "Sender’s clock: [0, 0, 0, 1, 0]")
+    assert clocks(page, 3, 11) == ["[0, 0, 0, 1, 0]", "[0, 0, 0, 0, 0]"], "the server ticks before its reply arrives"
+    page.click("#pause")
+    shown(page, 9)
+    assert clocks(page, 11) == ["[0, 0, 0, 1, 0]"]
 
-
-def test_put_says_what_its_client_has_not_seen(page: Any, play: PlayProcess) -> None:
-    """Server 0 has only heard of a, through client 11. Client 10 has read b, and has written c."""
-    play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 other b", "get 10 other")
+    play.do("breakConnection 11 3", "joinClient 11 0", "put 11 other b", "get 10 other")
     shown(page, len(play.do("put 10 other d", "put 10 k c", "put 10 k e")))
+    assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 –", "c 3 0 0 1 0 –", "e 4 0 0 1 0 –"]
+    assert texts(page, ".ordered") == [f"{old} happened before {new}, so it is replaced." for old, new in ("ce", "bd")]
+    expect(page, ".put", "merges [0, 0, 0, 1, 0] into its clock and adds 1 to S0: [0, 0, 0, 0, 0] → [1, 0, 0, 1, 0]")
     assert [text.partition(".")[0] for text in texts(page, ".unseen")] == ["Client 10 has neither read nor written a"]
 
+    shown(page, len(play.do("killServer 0", "joinServer 0", "put 10 k f")))
+    table = rows(page, "#writes")
+    assert (table[0], table[-1]) == ("S0 S0′ S1 S2 S3 S4 concurrent with", "f 4 1 0 0 1 0 –"), "a restart adds a column"
+    expect(page, ".put", "adds 1 to S0′")
 
-def test_only_the_clocks_say_what_is_replaced(page: Any, play: PlayProcess) -> None:
+
+def check_only_the_clocks_say_what_is_replaced(page: Any, play: PlayProcess) -> None:
     def verdict(*lines: str) -> str:
         shown(page, len(play.do(*lines)))
         return str(page.inner_text("#writes p"))
@@ -124,9 +145,11 @@ def test_only_the_clocks_say_what_is_replaced(page: Any, play: PlayProcess) -> N
     assert verdict(*concurrent) == f"{won} Not replaced, but on no running server: a."
     assert verdict("joinServer 0", "stabilize") == f"{won} Kept as a sibling: a."
     assert verdict("killServer 0", "put 11 k c", "stabilize") == "c has replaced all the others."
+    shown(page, len(play.do("joinServer 0")))
+    assert texts(page, ".recovery li")[:2] == ["k: b (line 11)", "k: a (line 10, sibling)"], "recovery lists siblings"
 
 
-def test_loser_that_a_third_write_replaces_is_not_called_a_sibling(page: Any, play: PlayProcess) -> None:
+def check_loser_that_a_third_write_replaces_is_not_called_a_sibling(page: Any, play: PlayProcess) -> None:
     """Server 0 holds a. One exchange brings it b, which is concurrent with a, and c, which is after a."""
     play.post("write", text="joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2\n")
     play.do("joinClient 10 0", "joinClient 11 1", "joinClient 12 2", "put 10 k a", "put 12 k b")
@@ -138,30 +161,47 @@ def test_loser_that_a_third_write_replaces_is_not_called_a_sibling(page: Any, pl
     assert not any("a is kept" in text for text in verdicts)
 
 
+def check_direction_shows_both_kinds_of_clock(page: Any, play: PlayProcess) -> None:
+    play.post("write", text="# Play: show clocks\njoinServer 0\njoinClient 5 0\nput 5 k a\n# Answer: a")
+    shown(page, 5)
+    assert texts(page, ".node-clock") == texts(page, ".write-clock") == ["[1]"] * 2
+
+
+def test_verdicts_with_and_without_clocks(page: Any, play: PlayProcess) -> None:
+    check_only_the_clocks_say_what_is_replaced(page, play)
+    page.click("#clocks")
+    check_loser_that_a_third_write_replaces_is_not_called_a_sibling(page, play)
+    check_direction_shows_both_kinds_of_clock(page, play)
+
+
 CLOCK_SIZES = """() => [...stage.querySelectorAll(".node-clock text, .write-clock")]
     .map((node) => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a)"""
 
 
-def test_clocks_are_legible_or_said_to_be_missing(page: Any, play: PlayProcess) -> None:
+@pytest.mark.parametrize(
+    ("added", "count"),
+    [pytest.param((), 19, marks=pytest.mark.search), pytest.param((5,), 22, marks=pytest.mark.search), ((5, 6, 7), 28)],
+)
+def test_clocks_are_legible_or_said_to_be_missing(
+    added: tuple[int, ...], count: int, open_page: OpenPage, play: PlayProcess
+) -> None:
+    line = len(play.do("put 10 k a", "put 11 k b", *(f"joinServer {server}" for server in added), "stabilize"))
+    page = open_page()
     page.click("#clocks")
-    play.do("put 10 k a", "put 11 k b")
-    for added, count in (((), 19), ((5,), 22), ((6, 7), 28)):
-        line = len(play.do(*(f"joinServer {server}" for server in added), "stabilize"))
-        page.reload()  # skips the animation
-        for size in (LOW_LAPTOP, PHONE):
-            resize(page, size)
-            shown(page, line)
-            sizes = page.evaluate(CLOCK_SIZES)
-            assert (len(sizes), min(sizes) >= 11, page.is_visible("#cramped")) == (count, True, False)
-            assert page.evaluate(OVERLAPS, bool(added)) == []  # in a squeezed ring, lines may cross labels
+    for size in (LOW_LAPTOP, PHONE):
+        resize(page, size)
+        shown(page, line)
+        sizes = page.evaluate(CLOCK_SIZES)
+        assert (len(sizes), min(sizes) >= 11, page.is_visible("#cramped")) == (count, True, False)
+        assert page.evaluate(OVERLAPS, bool(added)) == []  # in a squeezed ring, lines may cross labels
     resize(page, {"width": 1000, "height": 450})
     page.locator("#cramped").wait_for()
     assert page.evaluate(CLOCK_SIZES) == []
 
 
-def test_versions_is_answered_outside_the_script(page: Any, play: PlayProcess) -> None:
+def test_versions_is_answered_outside_the_script(open_page: OpenPage, play: PlayProcess) -> None:
     entries = play.do("put 10 k a", "put 11 k b", "put 10 j c", "stabilize")
-    shown(page, len(entries))
+    page = open_page()
     enter(page, "versions 00 k")
     expect(page, "#query", "Server 0 has the clock [2, 0, 0, 1, 0].")
     assert rows(page, "#query")[1:] == ["b 0 0 0 1 0 line 10, wins", "a 1 0 0 0 0 line 9, sibling"]
@@ -184,31 +224,31 @@ def test_versions_is_answered_outside_the_script(page: Any, play: PlayProcess) -
     assert page.locator("#panel").evaluate("panel => panel.scrollWidth <= panel.clientWidth")
 
 
-def test_server_ticks_before_the_reply_reaches_the_client(page: Any, play: PlayProcess) -> None:
+def test_large_cluster(open_page: OpenPage, play: PlayProcess) -> None:
+    play.do(*(f"joinServer {server_id}" for server_id in range(5, 9)), "put 10 k a", "put 11 k b")
+    page = open_page()
     page.click("#clocks")
-    page.select_option("#speed", "0.25")
-    play.do("put 10 k red")
-    page.locator(".message.ok").dispatch_event("pointerdown")
-    expect(page, "#message", "Sender’s clock: [1, 0, 0, 0, 0]")
-    assert clocks(page, 0, 10) == ["[1, 0, 0, 0, 0]", "[0, 0, 0, 0, 0]"]
-    page.click("#pause")
-    shown(page, 9)
-    assert clocks(page, 10) == ["[1, 0, 0, 0, 0]"]
-
-
-def test_restart_adds_a_column(page: Any, play: PlayProcess) -> None:
-    page.click("#clocks")
-    play.do("joinClient 12 0", "put 10 k a", "put 12 k b", "killServer 0", "joinServer 0", "put 10 k c")
     shown(page, 14)
-    assert rows(page, "#writes") == [
-        "S0 S0′ S1 S2 S3 S4 concurrent with",
-        "a 1 0 0 0 0 0 –",
-        "b 2 0 0 0 0 0 –",
-        "c 2 1 0 0 0 0 –",
-    ]
-    expect(page, ".put", "adds 1 to S0′")
+    assert rows(page, "#writes") == ["S0 S3 concurrent with", "a 1 0 b", "b 0 1 a"]
+    assert page.inner_text("#columns").endswith("[S0,\u00a0S3]; other entries are 0"), "columns of zeros are dropped"
+    page.click("#clocks")
+
+    shown(page, len(play.do("put 10 j red", "stabilize", "put 10 j blue", "stabilize")))
+    assert texts(page, ".summary h2")[0] == "8 exchanges between serversline 18", "exchanges share a card"
+    assert texts(page, ".summary li")[0] == "j: blue reached 8 servers"
+    assert texts(page, ".summary .result")[0] == "blue overwrites red."
+    assert page.locator(".exchange").count() == 0
+
+    page.click("#clocks")
+    moves = [f"joinClient 20 {one}\nput 20 k v{one}\nbreakConnection 20 {one}" for one in (1, 2, 4, 5, 6)]
+    shown(page, len(play.do(*moves)))
+    assert "{S0: 3, S1: 1, S2: 1, +4}" in texts(page, '[data-id="20"] title')[0], "a long clock is abridged"
+    page.mouse.click(*centre(page, 8))
+    assert texts(page, "#inspector .clock")[0] == "{S0: 3, S3: 1}", "a sparse clock has only its own entries"
+    assert page.evaluate("panel.scrollWidth <= panel.clientWidth")
 
 
+@pytest.mark.search
 def test_25_servers(open_page: OpenPage, play: PlayProcess) -> None:
     play.do(*(f"joinServer {server_id}" for server_id in range(20, 40)), "put 10 k a", "put 11 k b")
     page = open_page()
@@ -221,9 +261,3 @@ def test_25_servers(open_page: OpenPage, play: PlayProcess) -> None:
     page.mouse.click(*centre(page, 24))
     assert texts(page, "#inspector .clock") == ["{S24: 1}"] * 2  # its own, and its value's
     assert page.evaluate("panel.scrollWidth <= panel.clientWidth")
-
-
-def test_direction_shows_both_kinds_of_clock(page: Any, play: PlayProcess) -> None:
-    play.post("write", text="# Play: show clocks\njoinServer 0\njoinClient 5 0\nput 5 k a\n# Answer: a")
-    shown(page, 5)
-    assert texts(page, ".node-clock") == texts(page, ".write-clock") == ["[1]"] * 2

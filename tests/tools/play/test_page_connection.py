@@ -11,7 +11,7 @@ from support.playing import PlayProcess, played
 from scripts.dev.driver import processes
 
 
-def test_second_tab_at_localhost(page: Any, play: PlayProcess, chromium: Any) -> None:
+def check_second_tab_at_localhost(page: Any, play: PlayProcess, chromium: Any) -> None:
     with visited(chromium, play.address.replace("127.0.0.1", "localhost")) as other:
         enter(other, "put 10 k red")
         expect(page, "#stores", "red")
@@ -19,7 +19,7 @@ def test_second_tab_at_localhost(page: Any, play: PlayProcess, chromium: Any) ->
         expect(other, "#stores", "red")
 
 
-def test_failed_poll_is_retried(page: Any, play: PlayProcess) -> None:
+def check_failed_poll_is_retried(page: Any, play: PlayProcess) -> None:
     page.context.set_offline(True)
     play.do("put 10 k red")
     expect(page, "#connection", "Connection lost")
@@ -29,7 +29,17 @@ def test_failed_poll_is_retried(page: Any, play: PlayProcess) -> None:
     assert page.is_hidden("#connection")
 
 
-def test_new_secret_in_open_tab(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+def check_external_kills(page: Any, play: PlayProcess) -> None:
+    os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
+    expect(page, "#lines", "server 2 died")
+    expect(page, '[data-id="2"] .value', "killed")
+    os.kill(int((play.cluster() / "owner").read_text().split()[1]), signal.SIGKILL)
+    page.click("#notice button:text('Restart')")
+    enter(page, "get 10 k")
+    expect(page, "#lines .answer", "k:blue")
+
+
+def check_new_secret_in_open_tab(page: Any, play: PlayProcess, tmp_path: Path) -> None:
     play.process.send_signal(signal.SIGINT)
     play.process.wait()
     with played(tmp_path, f"--port={play.port}", "--gossip-interval=0.05", "5-chain") as restarted:
@@ -39,12 +49,8 @@ def test_new_secret_in_open_tab(page: Any, play: PlayProcess, tmp_path: Path) ->
         assert page.is_checked("#gossip")
 
 
-def test_external_kills(page: Any, play: PlayProcess) -> None:
-    play.do("put 10 k red")
-    os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
-    expect(page, "#lines", "server 2 died")
-    expect(page, '[data-id="2"] .value', "killed")
-    os.kill(int((play.cluster() / "owner").read_text().split()[1]), signal.SIGKILL)
-    page.click("#notice button:text('Restart')")
-    enter(page, "get 10 k")
-    expect(page, "#lines .answer", "k:red")
+def test_connections_and_failures(page: Any, play: PlayProcess, chromium: Any, tmp_path: Path) -> None:
+    check_second_tab_at_localhost(page, play, chromium)
+    check_failed_poll_is_retried(page, play)
+    check_external_kills(page, play)
+    check_new_secret_in_open_tab(page, play, tmp_path)

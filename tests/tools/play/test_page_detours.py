@@ -2,17 +2,17 @@
 
 from typing import Any
 
+import pytest
 from support.play_page import (
     BRANCH_UNDO,
     OpenPage,
     enter,
     expect,
-    open_lesson,
     paste,
     press,
-    run_step,
     shown,
     skip_steps,
+    starting_with,
     texts,
 )
 from support.playing import PlayProcess
@@ -20,8 +20,9 @@ from support.playing import PlayProcess
 PAGE = "#context, #sentence, #go-on"
 
 
-def test_commands_turn_no_page(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
+@starting_with("1-partition")
+@pytest.mark.parametrize("last_page", ["What can stabilize", pytest.param("Salad is not", marks=pytest.mark.search)])
+def test_commands_turn_no_page(last_page: str, page: Any, play: PlayProcess) -> None:
     for number in range(100):
         before = texts(page, PAGE)
         play.post("do", lines=[f"get 10 key{number}"])
@@ -29,24 +30,24 @@ def test_commands_turn_no_page(page: Any, play: PlayProcess) -> None:
         assert texts(page, PAGE) == before
         assert f"key{number}:ERR_KEY" in page.inner_text("#facts")
         assert texts(page, "#keys [aria-checked=true]") == [f"key{number}"]
-        if before[-1] == "Next lesson":
+        if before[1].startswith(last_page):
             break
         press(page, "PageDown", "Next" if before[-1] == "Run" else "Run|Next")
         if "Both sides" in page.inner_text("#sentence"):
             assert texts(page, "#keys [aria-checked=true]") == ["menu"]
-    assert "sibling" in before[1]
+    assert before[1].startswith(last_page)
 
 
+@starting_with("1-partition")
 def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProcess) -> None:
-    def go_to_the_end() -> list[list[str]]:
+    def go_to_step_4() -> list[list[str]]:
         pages = [texts(page, "#sentence, #go-on")]
-        while (label := pages[-1][-1]) != "Next lesson":
-            press(page, "PageDown", "Next" if label == "Run" else "Run|Next")
+        while not pages[-1][0].startswith("What can stabilize"):
+            press(page, "PageDown", "Next" if pages[-1][-1] == "Run" else "Run|Next")
             pages.append(texts(page, "#sentence, #go-on"))
         return pages
 
-    open_lesson(page, play, "1-partition")
-    lines, pages = play.lines(), go_to_the_end()
+    lines, pages = play.lines(), go_to_step_4()
     for selected, pasted, following, start in (
         ("breakConnection 2 1", ["printStore 1", "printStore 2"], "put 10 menu salad", "Answer: updates cross"),
         ("put 10 menu soup", ["printStore 1", "# both", "printStore 2"], "stabilize", "Client 10 writes"),
@@ -65,10 +66,11 @@ def test_command_at_an_earlier_line_keeps_the_lesson(page: Any, play: PlayProces
         assert (play.lines(), len(play.until_done())) == (lines, position + len(pasted) + 1)
         assert page.is_hidden(BRANCH_UNDO)
         page.click("#sentence")
-        rest = go_to_the_end()
+        rest = go_to_step_4()
         assert rest[0][0].startswith(start) and rest == pages[-len(rest) :]
 
 
+@starting_with("1-partition")
 def test_every_later_page_warns_until_the_lesson_is_restored(open_page: OpenPage, play: PlayProcess) -> None:
     def check(warns: bool) -> None:
         page.locator("#deviation").wait_for(state="visible" if warns else "hidden")
@@ -76,7 +78,7 @@ def test_every_later_page_warns_until_the_lesson_is_restored(open_page: OpenPage
         assert texts(page, PAGE) == last_page
         assert ("salad" in page.inner_text("#stage")) != warns
 
-    skip_steps(play, "1-partition", 4)
+    skip_steps(play, 4)
     page = open_page()
     enter(page, "versions 0", "# my note")
     expect(page, "#lines", "my note")
@@ -101,11 +103,14 @@ def test_every_later_page_warns_until_the_lesson_is_restored(open_page: OpenPage
     page.locator("#deviation").wait_for(state="hidden")
 
 
-def test_lesson_is_restored_at_the_earlier_step_on_the_screen(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
-    shown(page, len(play.do("put 10 menu fish")))
-    for _ in range(3):
-        run_step(page)
+@starting_with("1-partition")
+def test_lesson_is_restored_at_the_earlier_step_on_the_screen(open_page: OpenPage, play: PlayProcess) -> None:
+    play.do("put 10 menu fish")
+    skip_steps(play, 3)
+    page = open_page()
+    assert texts(page, ".server .value") == ["salad", "soup", "pizza"], "the step shows the key that it names"
+    page.click("#keys :text('drink')")
+    expect(page, ".server .value", "water")
     page.click("#lines button:has-text('breakConnection 2 1')")
     expect(page, "#topic", "step 2")
     page.click("#deviation :text('Restore')")

@@ -55,16 +55,22 @@ def test_saved_script_prints_what_the_page_showed(page: Any, play: PlayProcess, 
 def test_notice_names_the_line_and_both_answers(page: Any, play: PlayProcess) -> None:
     shown(page, len(play.do("put 10 k red", "get 10 k", "printStore 0", "get 10 j")))
     edit(page, "put 10 k red", "# removed")
-    for _ in range(2):
-        expect(page, "#notice", "changed line 10 from k:red to k:ERR_KEY; line 11 from k:red to (empty).")
-        assert texts(page, "#lines .output.faint") == [
-            "before the replay: k:red",
-            "(empty)",
-            "before the replay: k:red",
-        ]
-        page.reload()
+    expect(page, "#notice", "changed line 10 from k:red to k:ERR_KEY; line 11 from k:red to (empty).")
+    assert texts(page, "#lines .output.faint") == ["before the replay: k:red", "(empty)", "before the replay: k:red"]
+    page.reload()  # the notice stays
     page.click("#notice button:text('OK')")
     page.locator("#notice").wait_for(state="hidden")
+
+
+def test_script_is_saved_without_the_server(page: Any, play: PlayProcess) -> None:
+    for script in ("new", "lesson"):  # a lesson's file has notes
+        if script == "lesson":
+            play.post("lesson", name="first-steps")
+            page.reload()
+        shown(page, len(play.do("put 10 k red")))
+        page.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
+        assert page.evaluate(SAVED_TEXT) == play.save()["text"], script
+        expect(page, "#notice", "could not be checked: no connection")
 
 
 def test_warning_of_save_stays_until_it_is_dismissed_or_outdated(page: Any, play: PlayProcess) -> None:
@@ -90,13 +96,3 @@ def test_warning_of_save_stays_until_it_is_dismissed_or_outdated(page: Any, play
     expect(page, "#notice", warning)
     page.click("#undo")  # the replay has no external kill
     page.locator("#notice p", has_text="Saved").wait_for(state="hidden")
-
-
-def test_script_is_saved_without_the_server(page: Any, play: PlayProcess) -> None:
-    for script in ("new", "lesson"):  # a lesson's file has notes
-        play.post(script, name="first-steps")
-        page.reload()
-        shown(page, len(play.do("put 10 k red")))
-        page.evaluate("() => { window.fetch = () => Promise.reject(new TypeError()); }")
-        assert page.evaluate(SAVED_TEXT) == play.save()["text"]
-        expect(page, "#notice", "could not be checked: no connection")

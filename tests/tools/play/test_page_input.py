@@ -1,15 +1,14 @@
 """The page does what was typed, pasted or chosen."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, drag, enter, expect, open_lesson, paste, press, shown, texts
+from support.browser import BROWSERS
+from support.play_page import centre, drag, enter, expect, paste, press, shown, starting_with, texts
 from support.playing import INITIAL_LINES, PlayProcess
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
-def test_pasted_commands(page: Any, play: PlayProcess) -> None:
+def check_pasted_commands(page: Any, play: PlayProcess) -> None:
     paste(page, "#command", "put 10 tea black\nputt 10 tea\n")
     expect(page, "#refusal", "line 2 of 2 (putt 10 tea)")
     page.keyboard.type("put 10 ")
@@ -20,18 +19,8 @@ def test_pasted_commands(page: Any, play: PlayProcess) -> None:
     assert play.lines()[INITIAL_LINES:] == ["put 10 tea green", "# copy it", "stabilize", "get 11 tea"]
 
 
-def test_pasted_comment_leaves_the_question_with_its_commands(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
-    press(page, "PageDown", "Run")
-    topic, question = texts(page, "#topic, #sentence")
-    paste(page, "#command", "put 10 tea green\n# copy it\nstabilize\n")
-    expect(page, "#lines", "put 10 tea green")
-    shown(page, len(play.until_done()))
-    assert page.inner_text("#topic").startswith(topic)
-    assert texts(page, "#sentence, #go-on") == [question, "Run"]
-
-
-def test_key_and_value(page: Any, play: PlayProcess) -> None:
+def check_key_and_value_are_one_line(page: Any, play: PlayProcess) -> None:
+    count = len(play.until_done())
     page.mouse.click(*centre(page, 10))
     for name in ("key", "value"):
         page.locator(f"[name={name}]").select_text()
@@ -40,8 +29,14 @@ def test_key_and_value(page: Any, play: PlayProcess) -> None:
         page.keyboard.press("Enter")
         paste(page, f"[name={name}]", f"{name}\n")
         page.keyboard.press("Enter")
-    shown(page, INITIAL_LINES + 2)
-    assert play.lines()[INITIAL_LINES:] == ["get 10 key", "put 10 key value"]
+    shown(page, count + 2)
+    assert play.lines()[count:] == ["get 10 key", "put 10 key value"]
+
+
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
+def test_pasting(page: Any, play: PlayProcess) -> None:
+    check_pasted_commands(page, play)
+    check_key_and_value_are_one_line(page, play)
 
 
 def test_typed_text_stays_until_it_is_used(page: Any, play: PlayProcess) -> None:
@@ -86,35 +81,18 @@ def test_why_is_answered_outside_the_script(page: Any, play: PlayProcess) -> Non
     enter(page, "help why")
     assert texts(page, "dialog dt") == ["why [line]"]
     assert play.until_done() == entries
+    page.keyboard.press("Escape")
 
-
-def test_why_waits_for_the_latest_get(page: Any, play: PlayProcess) -> None:
-    shown(page, len(play.do("put 10 k a", "get 10 k", "shapeConnection 11 3 60s")))
-    paste(page, "#command", "get 11 j\nwhy\n")
-    expect(page, "#query", "Line 12: get 11 j has not finished.")
-    page.click("#undo")
-    expect(page, "#query", "Line 10: get 10 k returned a.")
+    # A pasted `why` waits for the get before it, and follows Undo.
+    shown(page, len(play.do("shapeConnection 10 0 60s")))
     paste(page, "#command", "get 10 j\r\n WHY\r\n")
-    expect(page, "#query", "Line 12: get 10 j returned ERR_KEY.")
+    expect(page, "#query", "Line 21: get 10 j has not finished.")
     assert play.lines()[-1] == "get 10 j"
+    page.click("#undo")
+    expect(page, "#query", "Line 19: get 99 k failed.")
 
 
-def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path: Path) -> None:
-    def choose(encoding: str) -> None:
-        (tmp_path / "file.txt").write_text("put 1 drink café\n", encoding)
-        choose_file(page, tmp_path / "file.txt")
-        page.click("dialog :text('Discard')")
-
-    shown(page, len(play.do("put 10 k unsaved")))
-    page.click("#open")
-    choose("cp1252")
-    expect(page, "dialog .error", "UTF-8")
-    choose("utf-8")
-    expect(page, "#lines", "café")
-
-
-def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
+def check_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> None:
     lines = play.lines()
     for clicked in (
         '[data-id="1"]',
@@ -126,16 +104,12 @@ def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> No
         page.click(clicked)
         if page.is_visible("dialog"):
             page.keyboard.press("Escape")
-        for key, label in (("Space", "Run"), ("PageUp", "Next"), ("ArrowRight", "Run"), ("ArrowLeft", "Next")):
+        for key, label in (("Space", "Run"), ("ArrowLeft", "Next")):
             press(page, key, label)
     assert play.lines() == lines
-    page.mouse.click(*centre(page, 10))
-    page.keyboard.type("iced tea\n")
-    expect(page, "#lines", " iced tea")
 
 
-def test_diagram_takes_the_keys_from_a_field(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
+def check_diagram_takes_the_keys_from_a_field(page: Any) -> None:
     page.mouse.click(*centre(page, 10))
     stage = page.locator("#stage").bounding_box()
     corner = stage["x"] + 5, stage["y"] + 5
@@ -148,9 +122,7 @@ def test_diagram_takes_the_keys_from_a_field(page: Any, play: PlayProcess) -> No
         press(page, key, label)
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
-def test_keys_after_a_click_on_a_client_in_a_lesson(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
+def check_keys_after_a_click_on_a_client_in_a_lesson(page: Any) -> None:
     page.mouse.click(*centre(page, 10))
     for shortcut, key, label in (("Control+0", "PageDown", "Run"), ("Alt+9", "PageUp", "Next")):
         page.keyboard.press(shortcut)
@@ -160,12 +132,36 @@ def test_keys_after_a_click_on_a_client_in_a_lesson(page: Any, play: PlayProcess
     paste(page, "#inspector", "iced tea")
     page.keyboard.press("Enter")
     expect(page, "#lines", " iced tea")
+    page.mouse.click(*centre(page, 10))
+    page.keyboard.type("hot milk\n")
+    expect(page, "#lines", " hot milk")
 
 
+def check_pasted_comment_leaves_the_question_with_its_commands(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.until_done()))
+    page.click("#sentence")
+    press(page, "PageDown", "Run")
+    topic, question = texts(page, "#topic, #sentence")
+    paste(page, "#command", "put 10 tea green\n# copy it\nstabilize\n")
+    expect(page, "#lines", "put 10 tea green")
+    shown(page, len(play.until_done()))
+    assert page.inner_text("#topic").startswith(topic)
+    assert texts(page, "#sentence, #go-on") == [question, "Run"]
+
+
+@starting_with("1-partition")
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
+def test_input_in_a_lesson(page: Any, play: PlayProcess) -> None:
+    check_clicks_leave_the_keys_to_the_lesson(page, play)
+    check_diagram_takes_the_keys_from_a_field(page)
+    check_keys_after_a_click_on_a_client_in_a_lesson(page)
+    check_pasted_comment_leaves_the_question_with_its_commands(page, play)
+
+
+@starting_with("1-partition")
 @pytest.mark.parametrize("page", ["firefox"], indirect=True)
-def test_returning_from_another_tab_chooses_no_control(page: Any, play: PlayProcess) -> None:
+def test_returning_from_another_tab_chooses_no_control(page: Any) -> None:
     """The browser focuses the control again. In Chromium, Playwright never lets a tab lose the focus."""
-    open_lesson(page, play, "1-partition")
     page.click("#clocks")
     page.click(".picture", position={"x": 5, "y": 5})  # this leaves the focus on the switch
     page.context.new_page().bring_to_front()

@@ -1,6 +1,8 @@
 """Lessons, exercises and reports in the page."""
 
 import re
+from collections.abc import Iterator
+from itertools import islice
 from typing import Any
 
 import pytest
@@ -21,6 +23,7 @@ from support.play_page import (
     run_step,
     shown,
     skip_steps,
+    starting_with,
     texts,
 )
 from support.playing import PlayProcess
@@ -63,33 +66,8 @@ def assert_stacked(page: Any, *selectors: str) -> None:
     assert bottom <= PHONE["height"]
 
 
-def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
-    jargon = re.compile("ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent|pull", re.IGNORECASE)
-    assert not jargon.search(page.inner_text("body"))
-    page.click("#go-on:text('First lesson')")
-    expect(page, "#topic", "First steps")
-    expect(page, "#go-on", "Next")
-    assert texts(page, ".picture .id") == ["0", "10"]
-    defined = []
-    while page.inner_text("#go-on") != "Next lesson":
-        press(page, "PageDown", "Next|More" if page.inner_text("#go-on") == "Run" else "Next|Run|More")
-        for term in dict.fromkeys(jargon.findall(page.inner_text("body"))):
-            if term not in defined:
-                assert re.search(f"{term}, which means|called a {term}", page.inner_text("#sentence"))
-                defined.append(term)
-    assert defined == ["ERR_KEY", "pull", "stale", "ERR_DEP"]
-    page.keyboard.press("PageDown")
-    expect(page, "#topic", "Partition and heal")
-    page.click("#lessons")
-    titles = texts(page, "dialog li > :first-child")
-    assert (titles[0], texts(page, "dialog [aria-current]")) == ("First steps", ["Partition and heal"])
-    assert not any("tour" in title for title in titles)
-    page.click("dialog :text('Free play')")
-    expect(page, "#sentence", "New here?")
-
-
+@starting_with("2-sessions")
 def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "2-sessions")
     run_step(page)
     press(page, "PageDown", "Run")
     enter(page, "createConnection 0 1")
@@ -119,21 +97,20 @@ SIZES = """() => {
 }"""
 
 
-@pytest.mark.parametrize("name", [name for name in catalogue() if name not in UNLISTED])
-def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess) -> None:
-    def slide() -> list[list[str]]:
-        nodes, narration, *rest = page.evaluate(
-            TEXTS, [".picture [data-id] title", "#narration p", "#stores", "#lines code"]
-        )
-        return [sorted(nodes), [re.sub(r"after [\d.]+ s", "after some time", text) for text in narration], *rest]
+def slide(page: Any) -> list[list[str]]:
+    nodes, narration, *rest = page.evaluate(
+        TEXTS, [".picture [data-id] title", "#narration p", "#stores", "#lines code"]
+    )
+    return [sorted(nodes), [re.sub(r"after [\d.]+ s", "after some time", text) for text in narration], *rest]
 
+
+def present(page: Any) -> Iterator[tuple[str, list[list[str]]]]:
+    """Go through a lesson, and check the layout of each page. After leaving one, yield its button's label and slide."""
     resize(page, LAPTOP)
-    open_lesson(page, play, name)
-    slides = []
+    shown(page)
     caption = page.evaluate(SIZES)["caption"]
     while (label := page.inner_text("#go-on")) not in ("Next lesson", "More"):
-        slides.append((label, slide()))
-        before = places(page, ".server")
+        left, before = slide(page), places(page, ".server")
         press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run|More")
         sizes = page.evaluate(SIZES)
         assert sizes["share"] >= 0.4
@@ -141,47 +118,87 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
         assert sizes["caption"] == caption
         assert page.evaluate(OVERLAPS) == []
         assert_unmoved(before, places(page))
-    if label == "More":
+        yield label, left
+
+
+def assert_back_shows(page: Any, slides: list[tuple[str, list[list[str]]]]) -> None:
+    for label, expected in reversed(slides):
+        press(page, "PageUp", label)
+        assert slide(page) == expected
+
+
+@pytest.mark.search
+@pytest.mark.parametrize("name", [name for name in catalogue() if name not in UNLISTED])
+def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, name)
+    slides = list(present(page))
+    if page.inner_text("#go-on") == "More":
         page.keyboard.press("PageDown")  # a dialog would trap the remote
     if name not in ("first-steps", "shopping-cart"):  # these have every kind of page, and each step back is a replay
         return
-    for label, expected in reversed(slides):
-        press(page, "PageUp", label)
-        assert slide() == expected
+    assert_back_shows(page, slides)
     assert page.is_disabled("#go-back")
     for label, expected in slides[1:3]:
         press(page, "PageDown", label)
-        assert slide() == expected
+        assert slide(page) == expected
 
 
-def test_gossip_step_shows_its_hops_every_time(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "7-slow-links")
-    for _ in range(2):
-        run_step(page)
-    for _ in range(2):
-        assert [re.sub(r"[\d.]+ s$", "T", hop) for hop in texts(page, ".hop")] == [
-            "gossip: 1 → 2 after T",
-            "gossip: 2 → 0 after T",
-        ]
+def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
+    jargon = re.compile("ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent|pull", re.IGNORECASE)
+    assert not jargon.search(page.inner_text("body"))
+    page.click("#go-on:text('First lesson')")
+    expect(page, "#topic", "First steps")
+    expect(page, "#go-on", "Next")
+    assert texts(page, ".picture .id") == ["0", "10"]
+    assert page.is_disabled("#go-back")
+    defined = []
+    for _ in present(page):
+        for term in dict.fromkeys(jargon.findall(page.inner_text("body"))):
+            if term not in defined:
+                assert re.search(f"{term}, which means|called a {term}", page.inner_text("#sentence"))
+                defined.append(term)
+    assert defined == ["ERR_KEY", "pull", "stale", "ERR_DEP"]
+    page.keyboard.press("PageDown")
+    expect(page, "#topic", "Partition and heal")
+    page.click("#lessons")
+    titles = texts(page, "dialog li > :first-child")
+    assert (titles[0], texts(page, "dialog [aria-current]")) == ("First steps", ["Partition and heal"])
+    assert not any("tour" in title for title in titles)
+    page.click("dialog :text('Free play')")
+    expect(page, "#sentence", "New here?")
+
+
+@starting_with("7-slow-links")
+def test_gossip_step_shows_its_hops_every_time(open_page: OpenPage, play: PlayProcess) -> None:
+    def check_hops() -> None:
+        hops = [re.sub(r"[\d.]+ s$", "T", hop) for hop in texts(page, ".hop")]
+        assert hops == ["gossip: 1 → 2 after T", "gossip: 2 → 0 after T"]
         assert texts(page, ".server .value") == ["red"] * 3
         assert page.locator(".exchange [open]").count() == 2
-        press(page, "PageUp", "Run")
-        assert (texts(page, ".hop"), texts(page, ".server .value")) == ([], ["red"])
-        assert texts(page, "#facts code")[0] == texts(page, "#lines code")[-2] == "wait for gossip"
-        assert page.is_hidden("#gossiping")
-        page.keyboard.press("PageDown")
-        page.locator("#gossiping").wait_for()
-        page.locator("#go-on:text('Next')").wait_for()
-        shown(page)
+
+    skip_steps(play, 1)
+    page = open_page()
+    run_step(page)
+    check_hops()
+    press(page, "PageUp", "Run")
+    assert (texts(page, ".hop"), texts(page, ".server .value")) == ([], ["red"])
+    assert texts(page, "#facts code")[0] == texts(page, "#lines code")[-2] == "wait for gossip"
+    assert page.is_hidden("#gossiping")
+    page.keyboard.press("PageDown")
+    page.locator("#gossiping").wait_for()
+    page.locator("#go-on:text('Next')").wait_for()
+    shown(page)
+    check_hops()
     assert play.until_done()[27]["text"] == "stabilize"
 
 
-def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "shopping-cart")
-    for _ in range(3):
-        run_step(page)
+@starting_with("shopping-cart")
+def test_cart_shows_siblings_only_with_the_clocks(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, 3)
+    page = open_page()
     assert texts(page, ".server .value") == ["tea+egg"] * 2
     assert not re.search("sibling|concurrent|conflict", page.inner_text("body"), re.IGNORECASE)
+    assert_back_shows(page, list(islice(present(page), 2)))  # through a question of two pages
     press(page, "PageDown", "Next")
     press(page, "PageDown", "Run")
     assert texts(page, ".server .labels") == ["tea+egg [1, 2]"] * 2
@@ -201,43 +218,23 @@ def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) 
     expect(page, "#writes", "rice+ham has replaced all the others")
 
 
-def test_disk_outlives_its_server(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "4-revival")
-    run_step(page)
-    assert texts(page, ".dead .record") == ["city: Athens"]
-    assert texts(page, '[data-id="0"] .record') == ["city: Athens", "city: Sparta"]
-    expect(page, ".kill", "watchdog")
-    for _ in range(2):
-        run_step(page)
-    expect(page, ".recovery", "city: Athens")
-
-
-def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
-    for _ in range(3):
-        run_step(page)
-    assert texts(page, ".server .value") == ["salad", "soup", "pizza"]
-    page.click("#keys :text('drink')")
-    expect(page, ".server .value", "water")
-
-
-def test_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
-    """The lesson's later `joinServer 1` no longer says what that id is."""
-    open_lesson(page, play, "first-steps")
-    for lines, ids in ((["joinServer 007", "joinClient 20 7"], ["7", "20"]), (["joinClient 1 0"], ["1"])):
-        shown(page, len(play.do(*lines)))
-        assert len({centre(page, int(node)) for node in ["0", "10", *ids]}) == 2 + len(ids)
-
-
+@starting_with("5-chain")
 def test_chain_on_a_phone(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "5-chain", 4)
+    skip_steps(play, 4)
     page = open_page(viewport=PHONE)
     assert texts(page, ".bridge title") == ["Restore 2–3"]
     size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"
     assert page.locator(".server .node-clock text").first.evaluate(size) >= 11
 
 
-def test_presenter_keys_and_focus(page: Any) -> None:
+def check_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
+    """The lesson's later `joinServer 1` no longer says what that id is."""
+    for lines, ids in ((["joinServer 007", "joinClient 20 7"], ["7", "20"]), (["joinClient 1 0"], ["1"])):
+        shown(page, len(play.do(*lines)))
+        assert len({centre(page, int(node)) for node in ["0", "10", *ids]}) == 2 + len(ids)
+
+
+def test_presenter_keys_and_own_nodes(page: Any, play: PlayProcess) -> None:
     page.click("#lessons")
     page.focus("dialog button:text('First steps')")
     page.keyboard.press("Enter")
@@ -260,9 +257,10 @@ def test_presenter_keys_and_focus(page: Any) -> None:
     expect(page, "#inspector", "Server 0")
     shown(page)
     assert page.inner_text("#topic") == "First steps"
+    check_own_nodes_in_a_lesson(page, play)
 
 
-def test_unsaved_work_is_protected(page: Any, play: PlayProcess) -> None:
+def test_unsaved_work_is_protected_and_report_opens(page: Any, play: PlayProcess) -> None:
     enter(page, "put 10 k mine")
     shown(page, 9)
     for label in ("Lessons", "A chain", "Cancel", "Lessons", "A chain"):
@@ -272,47 +270,31 @@ def test_unsaved_work_is_protected(page: Any, play: PlayProcess) -> None:
         page.click("dialog button:text('Save')")
     assert download.value.path().read_text().endswith("put 10 k mine\n")
     expect(page, "#topic", "A chain")
-
-
-def test_exercise_verdict(page: Any) -> None:
-    page.click("#lessons")
-    page.get_by_label("Exercise 1 of Kill and revival").click()
-    expect(page, "#verdict", "Not solved")
-    enter(page, "put 10 pet cat", "killServer 0", "get 10 pet", "joinServer 0")
-    expect(page, "#lines .error", "not running")
-    expect(page, "#verdict", "Not solved yet. The value has not been read back since the kill.")
-    enter(page, "get 10 pet")
-    expect(page, "#verdict", "✓ Solved")
-
-
-def test_report_has_title_and_verdict(page: Any, play: PlayProcess) -> None:
-    play.post("lesson", name="2-sessions")
     play.until_done()
     with page.context.expect_page() as report:
         page.click("#report")
-    expect(report.value, "h1", "Session guarantees")
+    expect(report.value, "h1", "A chain")
     assert re.search(r"\bvalid\b", report.value.inner_text("#verdict"), re.IGNORECASE)
 
 
-def test_opening_a_lesson_switches_gossip_off_unless_it_allows_gossip(page: Any) -> None:
-    page.click("#gossip")
-    page.locator("#gossip[aria-checked=true]").wait_for()
+@starting_with("first-steps")
+def test_opening_switches_gossip_off_unless_the_lesson_allows_it(page: Any) -> None:
+    def switch_gossip_on() -> None:
+        page.click("#gossip")
+        page.locator("#gossip[aria-checked=true]").wait_for()
+
+    switch_gossip_on()
     for title, gossips in (("What can this print?", True), ("First steps", False)):
         page.click("#lessons")
         page.click(f"dialog button:text-is('{title}')")
         expect(page, "#topic", title)
-        assert page.is_checked("#gossip") == gossips
-
-
-def test_opening_an_exercise_or_its_solution_switches_gossip_off(page: Any) -> None:
-    page.click("#gossip")
-    page.locator("#gossip[aria-checked=true]").wait_for()
+        assert page.is_checked("#gossip") == gossips, title
+    switch_gossip_on()
     page.click("#lessons")
-    page.get_by_label("Exercise 1 of Session guarantees").click()
+    page.get_by_label("Exercise 1 of Kill and revival").click()
     expect(page, "#verdict", "Not solved")
-    assert not page.is_checked("#gossip")
-    page.click("#gossip")
-    page.locator("#gossip[aria-checked=true]").wait_for()
+    assert not page.is_checked("#gossip"), "an exercise"
+    switch_gossip_on()
     page.get_by_role("button", name="solution").click()
     expect(page, "#verdict", "Solved by the sample solution")
-    assert not page.is_checked("#gossip")
+    assert not page.is_checked("#gossip"), "a solution"

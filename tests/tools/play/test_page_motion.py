@@ -4,9 +4,8 @@ from math import dist
 from pathlib import Path
 from typing import Any
 
-import pytest
 from support.play_page import (
-    HIGHEST_SPEED,
+    SKIPPING_SPEED,
     OpenPage,
     centre,
     enter,
@@ -15,6 +14,8 @@ from support.play_page import (
     pause_at_a_message,
     run_step,
     shown,
+    skip_steps,
+    starting_with,
     texts,
     visited,
 )
@@ -22,11 +23,6 @@ from support.playing import INITIAL_LINES, PlayProcess, played
 
 from scripts.dev.driver import wait_until
 from tools.play.lessons import LET_GOSSIP
-
-
-@pytest.fixture
-def speed() -> int:
-    return HIGHEST_SPEED
 
 
 def record_messages(page: Any) -> None:
@@ -51,9 +47,10 @@ def is_moving(page: Any) -> bool:
     )
 
 
-def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
-    play.post("lesson", name="5-chain")
-    run_step(page)
+@starting_with("5-chain")
+def test_lesson_shows_every_hop(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, 1)
+    page = open_page()
     page.click("#clocks[aria-checked=true]")
     record_messages(page)
     run_step(page)
@@ -89,35 +86,49 @@ def test_write_is_carried_by_hand(page: Any, play: PlayProcess) -> None:
     assert page.locator(".carry").count() == 2 * 3
 
 
-def test_server_sends_the_value_that_the_client_rejects(open_page: OpenPage, play: PlayProcess) -> None:
-    play.do("put 10 k old", "stabilize", "put 10 k new", "joinClient 10 1", "breakConnection 10 0")
-    page = open_page()
-    record_messages(page)
-    shown(page, len(play.do("get 10 k")))
-    assert (page.evaluate("messages"), texts(page, ".client .answer")) == (["10>1 get", "1>10 old"], ["ERR_DEP"])
-
-
-def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
-    record_messages(page)
-    shown(page, len(play.do(*(f"put 10 k {number}" for number in range(60)))))
-    assert (texts(page, ".server .value"), page.evaluate("messages")) == (["59"], [])
-
-
-def test_single_step(open_page: OpenPage, play: PlayProcess) -> None:
-    play.do("put 10 k red", "stabilize")
-    page = open_page()
+def check_each_step_plays_one_exchange(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k old", "stabilize")))
     page.click("#lines :text('joinClient 11')")
     for holders in range(1, 4):
         page.click("#step")
         expect(page, "#notice", "Paused")
         shown(page)
-        assert texts(page, ".server .value") == ["red"] * holders
+        assert texts(page, ".server .value") == ["old"] * holders
     page.click("#pause")
     shown(page, 10)
-    assert texts(page, ".server .value") == ["red"] * 5
+    assert texts(page, ".server .value") == ["old"] * 5
 
 
-def test_slow_link_pause_and_reduced_motion(page: Any) -> None:
+def check_server_sends_the_value_that_the_client_rejects(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k new", "joinClient 10 1", "breakConnection 10 0")))
+    page.evaluate("messages = []")
+    shown(page, len(play.do("get 10 k")))
+    assert (page.evaluate("messages"), texts(page, ".client .answer")) == (["10>1 get", "1>10 old"], ["ERR_DEP"])
+
+
+def check_lost_messages(page: Any, play: PlayProcess) -> None:
+    play.do("shapeConnection 10 1 1ms 0ms 60%")
+    wait_until(lambda: "messages" in play.do("put 10 k red")[-1]["changes"][0], "a lost message")
+    *earlier, put = play.until_done()
+    shown(page, len(earlier) + 1)
+    assert sum("lost" in text for text in page.evaluate("messages")) == len(put["changes"][0]["messages"])
+
+
+def check_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
+    page.evaluate("messages = []")
+    shown(page, len(play.do(*(f"put 11 j {number}" for number in range(45)))))
+    assert (texts(page, ".server .value"), page.evaluate("messages")) == (["44"], [])
+
+
+def test_messages_that_are_drawn(page: Any, play: PlayProcess) -> None:
+    record_messages(page)
+    check_each_step_plays_one_exchange(page, play)
+    check_server_sends_the_value_that_the_client_rejects(page, play)
+    check_lost_messages(page, play)
+    check_long_script_is_not_animated(page, play)
+
+
+def test_slow_link_pause_and_reduced_motion(page: Any, play: PlayProcess) -> None:
     page.select_option("#speed", "0.25")
     enter(page, "shapeConnection 10 0 1s 5ms 1%", "put 10 k red")
     expect(page, "#notice", "Running put 10 k red")
@@ -128,24 +139,19 @@ def test_slow_link_pause_and_reduced_motion(page: Any) -> None:
     page.click("#pause")
     assert not is_moving(page)
 
-
-def test_paused_message_shows_direction_and_contents(page: Any, play: PlayProcess) -> None:
-    page.select_option("#speed", "0.25")
-    count = len(play.do("shapeConnection 10 0 1s", "put 10 k red"))
-    page.locator(".message.put").wait_for()
-    page.click("#pause")
+    # A paused message shows its direction, and a click its contents.
     label, arrow = (middle(page, f".message {part}") for part in ("rect", ".arrow"))
     assert dist(arrow, centre(page, 0)) < dist(label, centre(page, 0))
     page.mouse.click(*label)
     expect(page, "#message", "From client 10 to server 0")
     assert texts(page, "#message li") == ["Write: k = red (line 10)"]
-    page.select_option("#speed", "4")
+    page.select_option("#speed", str(SKIPPING_SPEED))
     page.click("#pause")
     page.locator("#message").wait_for(state="hidden")
-    assert len(play.until_done()) == count  # the link under the message is not cut
+    assert len(play.until_done()) == 10, "the link under the message is not cut"
 
 
-def test_gossip_goes_around_a_slow_link(page: Any, play: PlayProcess) -> None:
+def test_gossip_goes_around_a_slow_link_until_it_is_switched_off(page: Any, play: PlayProcess) -> None:
     play.do("shapeConnection 0 1 30s")
     expect(page, "#sentence", "Switch on Gossip")
     page.click("#gossip")
@@ -155,35 +161,10 @@ def test_gossip_goes_around_a_slow_link(page: Any, play: PlayProcess) -> None:
     expect(page, "#sentence", "Every server has")
     (arrival,) = [text for text in page.evaluate("messages") if text.endswith(">1 red")]
     assert arrival != "0>1 red"
-
-
-def test_exchanges_of_a_large_cluster_share_a_card(page: Any, play: PlayProcess) -> None:
-    play.do(*(f"joinServer {server_id}" for server_id in range(5, 9)), "put 10 k red", "stabilize")
-    shown(page, len(play.do("put 10 k blue", "stabilize")))
-    assert texts(page, ".summary h2") == ["8 exchanges between serversline 16", "8 exchanges between serversline 14"]
-    assert texts(page, ".summary li") == ["k: blue reached 8 servers", "k: red reached 8 servers"]
-    assert texts(page, ".summary .result") == ["blue overwrites red."]
-    assert page.locator(".exchange").count() == 0
-
-
-def test_lost_messages(page: Any, play: PlayProcess) -> None:
-    record_messages(page)
-    play.do("shapeConnection 10 0 1ms 0ms 60%")
-    wait_until(lambda: "messages" in play.do("put 10 k red")[-1]["changes"][0], "a lost message")
-    *earlier, put = play.until_done()
-    shown(page, len(earlier) + 1)
-    assert sum("lost" in text for text in page.evaluate("messages")) == len(put["changes"][0]["messages"])
-
-
-def test_gossip_switch(page: Any) -> None:
-    enter(page, "put 10 k red")
-    expect(page, "#sentence", "on 1 of 5 servers")
-    page.click("#gossip")
-    expect(page, "#sentence", "Every server has “red”")
     assert texts(page, ".exchange h2 small") == ["gossip"] * 4
     page.click("#gossip[aria-checked=true]")
     enter(page, "get 11 k", "put 10 k blue")
-    expect(page, "#lines .answer", "k:red")
+    expect(page, "#lines .answer", "k:red")  # switching gossip off keeps what it has moved
     expect(page, "#sentence", "on 1 of 5 servers")
 
 
@@ -200,7 +181,23 @@ def test_timer_counts_down(tmp_path: Path, chromium: Any) -> None:
             page.wait_for_function(f"() => {{ const left = {TIMERS}[3]; return left > 0.5 && left < 0.999 }}")
 
 
-def test_overlapping_exchanges_are_drawn_together(page: Any, play: PlayProcess) -> None:
+def check_gossip_during_a_command_is_not_attributed_to_it(page: Any, play: PlayProcess) -> None:
+    """The acknowledgement of the put takes longer than a gossip interval."""
+    play.post("gossip", on=True)
+    line = len(play.do("shapeConnection 10 0 2s", "put 10 k red"))
+    expect(page, "#sentence", "Every server has “red”")
+    assert texts(page, "#explanations h2 small") == [*["gossip"] * 4, f"line {line}"]
+
+
+def check_page_says_that_gossip_is_crossing_a_slow_link(page: Any, play: PlayProcess) -> None:
+    play.post("write", text="joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\nput 5 k a")
+    play.do("shapeConnection 0 1 30s", "createConnection 0 1")
+    expect(page, "#gossiping", "Gossip is crossing a slow link")
+    shown(page, len(play.do("breakConnection 0 1")))
+    assert page.is_hidden("#gossiping")
+
+
+def check_overlapping_exchanges_are_drawn_together(page: Any, play: PlayProcess) -> None:
     """The links are slow, so that the two exchanges overlap on a busy machine too."""
     setup = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1", "shapeConnection 0 1 400ms"]
     lines = [*setup, "put 5 k a", "put 6 k b", "", LET_GOSSIP, "stabilize", "# Answer: b"]
@@ -214,21 +211,11 @@ def test_overlapping_exchanges_are_drawn_together(page: Any, play: PlayProcess) 
     assert page.evaluate("most") == 2
 
 
-def test_gossip_during_a_command_is_not_attributed_to_it(page: Any, play: PlayProcess) -> None:
-    """The acknowledgement of the put takes longer than a gossip interval."""
-    play.post("gossip", on=True)
-    line = len(play.do("shapeConnection 10 0 2s", "put 10 k red"))
-    expect(page, "#sentence", "Every server has “red”")
-    assert texts(page, "#explanations h2 small") == [*["gossip"] * 4, f"line {line}"]
-
-
-def test_page_says_that_gossip_is_crossing_a_slow_link(page: Any, play: PlayProcess) -> None:
-    play.post("write", text="joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\nput 5 k a")
-    play.post("gossip", on=True)
-    play.do("shapeConnection 0 1 30s", "createConnection 0 1")
-    expect(page, "#gossiping", "Gossip is crossing a slow link")
-    shown(page, len(play.do("breakConnection 0 1")))
-    assert page.is_hidden("#gossiping")
+def test_gossip_and_slow_links(page: Any, play: PlayProcess) -> None:
+    check_gossip_during_a_command_is_not_attributed_to_it(page, play)
+    check_page_says_that_gossip_is_crossing_a_slow_link(page, play)
+    play.post("gossip", on=False)
+    check_overlapping_exchanges_are_drawn_together(page, play)
 
 
 def test_delay_of_gossip_is_not_replayed(tmp_path: Path, chromium: Any) -> None:

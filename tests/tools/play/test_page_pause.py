@@ -3,30 +3,23 @@
 import random
 from typing import Any
 
-import pytest
 from support.play_page import (
-    HIGHEST_SPEED,
     OpenPage,
     centre,
     drag,
     enter,
     expect,
-    open_lesson,
     pause_at_a_message,
     press,
     run_step,
     shown,
     skip_steps,
+    starting_with,
     texts,
 )
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
 
 from scripts.dev.driver import wait_until
-
-
-@pytest.fixture
-def speed() -> int:
-    return HIGHEST_SPEED
 
 
 def added_lines(page: Any, play: PlayProcess) -> list[str]:
@@ -36,7 +29,18 @@ def added_lines(page: Any, play: PlayProcess) -> list[str]:
     return play.lines()[INITIAL_LINES:-1]
 
 
-def test_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
+def check_closed_inspector_lets_escape_pass(page: Any) -> None:
+    """A hidden element keeps the focus until the browser's next frame."""
+    page.click("#lines :text('joinClient 10')")
+    shown(page, INITIAL_LINES - 1)
+    page.mouse.click(*centre(page, 0))
+    page.evaluate(
+        2 * "document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: 'Escape', bubbles: true}));"
+    )
+    shown(page, INITIAL_LINES)
+
+
+def check_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
     for server in (1, 2):
         page.click("#pause:text('Pause')")
         drag(page, centre(page, 10), centre(page, server))
@@ -49,6 +53,36 @@ def test_gestures_in_a_pause(page: Any, play: PlayProcess) -> None:
         *("createConnection 10 1", "breakConnection 10 0", "createConnection 10 2", "breakConnection 10 1"),
         *("killServer 0", "joinClient 12 1", "joinServer 0"),
     ]
+
+
+def check_two_commands_at_an_earlier_line_branch_once(page: Any, play: PlayProcess) -> None:
+    page.click("#lines :text('joinClient 11')")
+    page.locator("#add-server").evaluate("button => { button.click(); button.click(); }")
+    assert added_lines(page, play) == ["joinServer 5", "joinServer 6"]
+
+
+def check_command_stays_in_its_script(page: Any, play: PlayProcess) -> None:
+    """The page has yet to hear that another tab has opened a lesson."""
+    held: list[Any] = []
+    page.route(
+        "**/news", lambda route: held.append(route) if route.request.post_data_json.get("wait") else route.fallback()
+    )
+    with page.expect_request("**/news"):
+        play.post("saved", edition=0)
+    play.post("lesson", name="first-steps")
+    lines = play.lines()
+    enter(page, "put 10 k stray")
+    expect(page, "#refusal", "another script")
+    assert (play.lines(), page.input_value("#command")) == (lines, "put 10 k stray")
+    for route in held:
+        route.abort()
+
+
+def test_commands_while_the_page_is_behind(page: Any, play: PlayProcess) -> None:
+    check_closed_inspector_lets_escape_pass(page)
+    check_gestures_in_a_pause(page, play)
+    check_two_commands_at_an_earlier_line_branch_once(page, play)
+    check_command_stays_in_its_script(page, play)
 
 
 def test_gestures_during_a_slow_command(page: Any, play: PlayProcess) -> None:
@@ -84,15 +118,15 @@ def test_predicted_links_are_those_of_the_cluster(open_page: OpenPage, play: Pla
     commands = ["joinServer {}", "killServer {}", "joinClient {} {}", "createConnection {} {}", "breakConnection {} {}"]
     commands += ["JOINSERVER\t00{}", "killServer {} {}", "createConnection {} {}", "shapeConnection {} {} 1ms"]
     ids = [0, 1, 2, 3, 10, 11, 12, 20]
-    lines = [rng.choice(commands).format(*rng.choices(ids, k=2)) for _ in range(300)]
+    lines = [rng.choice(commands).format(*rng.choices(ids, k=2)) for _ in range(150)]
     play.post("write", text="\n".join([*play.lines(), *lines]))
     page = open_page()
     for text, predicted, actual in page.evaluate(PREDICTIONS, play.post("news", seen=0)):
         assert predicted == actual, text
 
 
+@starting_with("1-partition")
 def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
     run_step(page)
     play.start(*SLOW_PUT)
     page.click("#add-server")
@@ -109,43 +143,8 @@ def test_back_during_a_slow_command_and_its_replay(page: Any, play: PlayProcess)
     wait_until(lambda: not play.is_running(SLOW_PUT[-1]), "Back, before the put has ended", 60)
 
 
-def test_command_stays_in_its_script(page: Any, play: PlayProcess) -> None:
-    """The page has yet to hear that another tab has opened a lesson."""
-    held: list[Any] = []
-    page.route(
-        "**/news", lambda route: held.append(route) if route.request.post_data_json.get("wait") else route.fallback()
-    )
-    with page.expect_request("**/news"):
-        play.post("saved", edition=0)
-    play.post("lesson", name="first-steps")
-    lines = play.lines()
-    enter(page, "put 10 k stray")
-    expect(page, "#refusal", "another script")
-    assert (play.lines(), page.input_value("#command")) == (lines, "put 10 k stray")
-    for route in held:
-        route.abort()
-
-
-def test_double_click_branches_once(page: Any, play: PlayProcess) -> None:
-    shown(page, len(play.do("put 10 k one", "put 10 k two")))
-    page.click("#lines :text('k one')")
-    page.locator("#add-server").evaluate("button => { button.click(); button.click(); }")
-    assert added_lines(page, play) == ["put 10 k one", "joinServer 5", "joinServer 6"]
-
-
-def test_step_runs_nothing_and_escape_returns(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "1-partition")
-    count = len(play.until_done())
-    page.click("#step")
-    page.click("#lines :text('joinServer 0')")
-    page.click("#step")
-    expect(page, "#notice", "Paused")
-    page.keyboard.press("Escape")
-    shown(page, count)
-    assert len(play.until_done()) == count
-
-
-def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
+@starting_with("2-sessions")
+def test_repeating_the_lines_of_a_lesson(open_page: OpenPage, play: PlayProcess) -> None:
     def step_from(line: str) -> None:
         page.click(f"#lines button:has-text('{line}')")
         shown(page)
@@ -153,10 +152,19 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
         shown(page)
         assert page.inner_text("#go-on") == "Resume"
 
-    open_lesson(page, play, "2-sessions")
-    for _ in range(2):
-        run_step(page)
-    answer = texts(page, "#narration p")
+    skip_steps(play, 2)
+    page = open_page()
+    answer, count = texts(page, "#narration p"), len(play.until_done())
+    page.click("#step")  # at the present, it must not run the lesson's next step
+    for control in ("Back to now", "Escape", "Resume"):
+        step_from("breakConnection 0 1")
+        expect(page, "#notice", "Paused")
+        if control == "Escape":
+            page.keyboard.press(control)
+        else:
+            page.click(f"button:text-is('{control}')")
+        shown(page, count)
+        assert (page.inner_text("#pause"), len(play.until_done())) == ("Pause", count), control
     run_step(page)
     step_from("createConnection 10 1")
     assert texts(page, "#narration p") == answer
@@ -168,28 +176,15 @@ def test_caption_follows_repeated_lines(page: Any, play: PlayProcess) -> None:
     assert "What does she get?" in page.inner_text("#sentence")
 
 
-def test_return_to_the_present_ends_the_pause(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "2-sessions", 2)
-    page = open_page()
-    for control in ("Back to now", "Escape", "Resume"):
-        page.click("#lines button:has-text('breakConnection 0 1')")
-        page.click("#step")
-        expect(page, "#notice", "Paused")
-        if control == "Escape":
-            page.keyboard.press(control)
-        else:
-            page.click(f"button:text-is('{control}')")
-        shown(page, len(play.until_done()))
-        assert page.inner_text("#pause") == "Pause", control
-    run_step(page)
-    expect(page, "#sentence", "Answer: swordfish")
-
-
 def test_command_acts_at_the_line_on_the_screen(open_page: OpenPage, play: PlayProcess) -> None:
     """Each way to a line is followed by a get, whose answer tells where it has run, and by Undo, which returns."""
     play.do(*(f"put 10 k {line}" for line in range(9, 13)))
     page = open_page()
-    for controls, line in (([9, "#step"], 10), ([9, "#step", 11], 11), ([9, "#step", 12], 12), (["#pause"], 12)):
+    page.click("#lines :text('k 9')")
+    page.keyboard.press("ArrowDown")
+    expect(page, "#stores", "10")
+    expect(page, "#notice", "After line 10.")
+    for controls, line in (([9, "#step"], 10), ([9, "#step", 12], 12)):
         for control in controls:
             page.click(control if isinstance(control, str) else f"#lines :text('k {control}')")
             shown(page)
@@ -209,17 +204,6 @@ def test_command_acts_at_the_line_on_the_screen(open_page: OpenPage, play: PlayP
     expect(page, "#lines .answer", "k:11")
 
 
-def test_closed_inspector_lets_escape_pass(page: Any) -> None:
-    """A hidden element keeps the focus until the browser's next frame."""
-    page.click("#lines :text('joinClient 10')")
-    shown(page, INITIAL_LINES - 1)
-    page.mouse.click(*centre(page, 0))
-    page.evaluate(
-        2 * "document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: 'Escape', bubbles: true}));"
-    )
-    shown(page, INITIAL_LINES)
-
-
 TWO_PAGES = """joinServer 0
 # First?
 joinClient 10 0
@@ -234,13 +218,19 @@ get 10 two
 """
 
 
-def test_repeated_answer_starts_at_its_first_page(page: Any, play: PlayProcess) -> None:
+def test_answer_of_two_pages(page: Any, play: PlayProcess) -> None:
     play.post("write", text=TWO_PAGES, place=0)
     expect(page, "#go-on", "Next")
-    for _ in range(2):
-        run_step(page)
+    run_step(page)
+    page.click("#go-on")
+    page.reload()
+    expect(page, "#sentence", "More about it.")
+    page.click("#go-back")
+    shown(page)
+    assert texts(page, "#sentence, #go-on") == ["Answer: none.", "Next"], "Back turns one page of an answer"
+    run_step(page)
     page.click("#lines button:has-text('joinClient')")
     shown(page)
     page.click("#step")
     shown(page)
-    assert texts(page, "#context, #sentence") == ["First?", "Answer: none."]
+    assert texts(page, "#context, #sentence") == ["First?", "Answer: none."], "a repeated one starts at its first page"

@@ -14,12 +14,12 @@ from support.play_page import (
     edit,
     enter,
     expect,
-    open_lesson,
     open_path,
     press,
     run_step,
     shown,
     skip_steps,
+    starting_with,
     texts,
 )
 from support.playing import INITIAL_LINES, SLOW_PUT, PlayProcess
@@ -84,16 +84,16 @@ def test_controls_ignore_the_lines_after_a_slow_one(page: Any, play: PlayProcess
     assert play.lines() == [*SETUP, SLOW_PUT[0], "joinClient 11 0"]
 
 
-def test_undo_and_redo_return_to_the_place_in_a_lesson(page: Any, play: PlayProcess) -> None:
+@starting_with("first-steps")
+def test_undo_and_redo_return_to_the_place_in_a_lesson(open_page: OpenPage, play: PlayProcess) -> None:
     def use(control: str, expected: list[str]) -> None:
         page.click(control)
         expect(page, "#sentence", expected[2])
         shown(page, len(play.until_done()))
         assert texts(page, LESSON_PAGE) == expected
 
-    open_lesson(page, play, "first-steps")
-    for _ in range(3):
-        run_step(page)
+    skip_steps(play, 3)
+    page = open_page()
     press(page, "PageDown", "Run")
     question = texts(page, LESSON_PAGE)
     enter(page, "put 10 shape round")
@@ -101,13 +101,23 @@ def test_undo_and_redo_return_to_the_place_in_a_lesson(page: Any, play: PlayProc
     page.click("#go-on")
     run_step(page)
     later = texts(page, LESSON_PAGE)
-    for control, expected in (("#undo", question), ("#redo", later), ("#undo", question)):
+    for control, expected in (("#undo", question), ("#redo", later)):
         use(control, expected)
 
 
-def test_failures_leave_the_lesson_alone(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "first-steps", 4)
-    page = open_page()
+def check_edit_of_an_earlier_step_warns_at_the_same_question(page: Any, play: PlayProcess) -> None:
+    press(page, "PageDown", "Run")
+    question = texts(page, "#sentence, #go-on")
+    edit(page, "put 10 colour red", "put 10 colour pink")
+    expect(page, "#deviation", "your changes")
+    shown(page, len(play.until_done()))
+    assert texts(page, "#sentence, #go-on") == question
+    page.click("#go-on")
+    expect(page, "#sentence", "Answer: red")
+    shown(page, len(play.until_done()))
+
+
+def check_failures_leave_the_lesson_alone(page: Any, play: PlayProcess) -> None:
     answer = texts(page, LESSON_PAGE)
     shown(page, len(play.do("get 12 color")))
     assert (texts(page, LESSON_PAGE), texts(page, "#keys button")) == (answer, ["colour"])
@@ -118,29 +128,15 @@ def test_failures_leave_the_lesson_alone(open_page: OpenPage, play: PlayProcess)
         assert page.is_hidden("#refusal")
 
 
-def test_restored_lesson_shows_its_own_key(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "3-concurrent-writes", 6)
+@starting_with("first-steps")
+def test_edit_and_failures_in_a_lesson(open_page: OpenPage, play: PlayProcess) -> None:
+    skip_steps(play, 1)
     page = open_page()
-    shown(page, len(play.do("get 11 colour")))
-    run_step(page)
-    shown(page, len(play.do("get 11 colour")))
-    page.click("#deviation :text('Restore')")
-    page.locator("#deviation").wait_for(state="hidden")
-    shown(page, len(play.until_done()))
-    assert texts(page, "#keys [aria-checked=true]") == ["shape"]
+    check_edit_of_an_earlier_step_warns_at_the_same_question(page, play)
+    check_failures_leave_the_lesson_alone(page, play)
 
 
-def test_edit_of_an_earlier_step_warns_at_the_same_question(open_page: OpenPage, play: PlayProcess) -> None:
-    skip_steps(play, "first-steps", 1)
-    page = open_page()
-    press(page, "PageDown", "Run")
-    edit(page, "put 10 colour red", "put 10 colour pink")
-    expect(page, "#deviation", "your changes")
-    shown(page, len(play.until_done()))
-    assert "What does client 10 get?" in page.inner_text("#sentence") and page.inner_text("#go-on") == "Run"
-
-
-def test_errors_of_an_edit_are_in_view(page: Any, play: PlayProcess) -> None:
+def check_errors_of_an_edit_are_in_view(page: Any) -> None:
     edit(page, "joinClient 11 3\n", "joinClient 11 3\ngosip 1 2\n" + 50 * "get 10 k\n")
     shown(page, INITIAL_LINES + 51)
     for size in (LECTURE, PHONE):
@@ -149,12 +145,17 @@ def test_errors_of_an_edit_are_in_view(page: Any, play: PlayProcess) -> None:
         assert page.locator("#result .error").evaluate(IS_IN_VIEW)
 
 
-def test_verdict_is_in_view_on_a_phone(page: Any, play: PlayProcess) -> None:
-    resize(page, PHONE)
-    play.post("exercise", name="9-outcomes", number=0)
-    shown(page, len(play.do("put 5 k v", "get 6 k")))
+def check_verdict_is_in_view_on_a_phone(page: Any, play: PlayProcess) -> None:
+    play.post("exercise", name="4-revival", number=0)
+    shown(page, len(play.do("put 10 pet cat", "killServer 0", "get 10 pet", "joinServer 0")))
     expect(page, "#result", "Not solved yet")
-    page.click("#lines :text('joinClient 6 1')")
-    enter(page, "breakConnection 0 1", "put 5 k v", "get 6 k")
-    expect(page, "#verdict", "Solved")
+    expect(page, "#verdict", "Not solved yet. The value has not been read back since the kill.")
+    expect(page, ".recovery", "pet: cat")
+    enter(page, "get 10 pet")
+    expect(page, "#verdict", "✓ Solved")
     assert page.locator("#result").get_by_text("✓ Solved").evaluate(IS_IN_VIEW)
+
+
+def test_results_are_in_view(page: Any, play: PlayProcess) -> None:
+    check_errors_of_an_edit_are_in_view(page)
+    check_verdict_is_in_view_on_a_phone(page, play)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from support.browser import BROWSERS
 from support.pages import resize
 from support.play_page import (
     IS_IN_VIEW,
@@ -66,22 +67,51 @@ def phone(chromium: Any, play: PlayProcess) -> Iterator[Any]:
         yield page
 
 
-def test_taps_and_a_drag(phone: Any, play: PlayProcess) -> None:
+def check_node_is_redrawn_under_the_finger(phone: Any) -> None:
+    """The element that was touched is gone by the end of the tap, so its touchend reaches no ancestor."""
     finger = Finger(phone)
+    finger.send("touchStart", centre(phone, 1))
+    phone.evaluate("document.getElementById('clocks').onclick()")
+    phone.locator(".node-clock").first.wait_for()
+    finger.send("touchEnd")
+    expect(phone, "#inspector h2", "Server 1")
+    finger.assert_no_click()
+
+
+def check_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:
+    finger = Finger(phone)
+    pause_at_a_message(phone)
+    play.do("put 10 tea green")
+    expect(phone, "#notice", "Paused")
+    finger.tap(middle(phone, ".message rect"))
+    expect(phone, "#message", "From client 10 to server 0")
+    finger.assert_no_click()
+    phone.evaluate("pause.onclick()")  # a tap would count as a click
+    shown(phone, INITIAL_LINES + 1)
+
+
+def check_taps_and_a_drag(phone: Any, play: PlayProcess) -> None:
+    finger, count = Finger(phone), len(play.lines())
     for node, title in ((1, "Server 1"), (10, "Client 10")):
         finger.tap(centre(phone, node))
         expect(phone, "#inspector h2", title)
         finger.assert_no_click()
     (x1, y1), (x2, y2) = centre(phone, 0), centre(phone, 1)
     finger.tap(((x1 + x2) / 2, (y1 + y2) / 2))
-    shown(phone, INITIAL_LINES + 1)
+    shown(phone, count + 1)
     finger.assert_no_click()
     finger.send("touchStart", centre(phone, 10))
     finger.send("touchMove", centre(phone, 2))
     finger.send("touchEnd")
-    shown(phone, INITIAL_LINES + 3)
+    shown(phone, count + 3)
     finger.assert_no_click()
-    assert play.lines()[INITIAL_LINES:] == ["breakConnection 0 1", "createConnection 10 2", "breakConnection 10 0"]
+    assert play.lines()[count:] == ["breakConnection 0 1", "createConnection 10 2", "breakConnection 10 0"]
+
+
+def test_finger_never_clicks_too(phone: Any, play: PlayProcess) -> None:
+    check_tap_on_a_paused_message(phone, play)
+    check_taps_and_a_drag(phone, play)
+    check_node_is_redrawn_under_the_finger(phone)
 
 
 def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess) -> None:
@@ -99,13 +129,12 @@ def test_swipe_scrolls_and_a_sideways_stroke_cuts(phone: Any, play: PlayProcess)
     assert play.lines()[INITIAL_LINES:] == ["# the end"]
 
 
-def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
+def check_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     def check(text: str, line: int) -> None:
         shown(page, line)
         expect(page, "#type", text)
         assert page.locator("#type").get_by_text(text).evaluate(IS_IN_VIEW)
 
-    resize(page, PHONE)
     shown(page, len(play.do("put 10 k one", "killServer 3")))
     page.mouse.click(*centre(page, 11))
     page.click("#inspector :text('Put')")
@@ -125,30 +154,8 @@ def test_result_of_a_command_is_in_view(page: Any, play: PlayProcess) -> None:
     check("were removed", 10)
 
 
-@pytest.mark.parametrize(("screen", "lesson"), [("phone", "2-sessions"), ("narrow", None), ("wide", "2-sessions")])
-def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, screen: str, lesson: str | None) -> None:
-    """The wide window is so low that the page could scroll, but must not."""
-    viewport = {"width": 1280, "height": 440} if screen == "wide" else {"width": 390, "height": 600}
-    is_phone = screen == "phone"
-    options = {"viewport": viewport, "has_touch": is_phone, "is_mobile": is_phone, "reduced_motion": "reduce"}
-    with visited(chromium, play.address, SKIPPING_SPEED, **options) as page:
-        if lesson:
-            open_lesson(page, play, lesson)
-        for node in (0, 1, 1, 10, 11, 11, 0):
-            page.evaluate("scrollTo(0, 0)")
-            shown(page)
-            point, scrolled = centre(page, node), page.evaluate("scrollY")
-            (page.touchscreen.tap if is_phone else page.mouse.click)(*point)
-            expect(page, "#inspector h2", f" {node}")
-            shown(page)
-            assert page.evaluate(SHOWS_CONTROLS), node
-            assert screen != "wide" or page.evaluate("scrollY") == scrolled
-
-
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
-def test_picture_stays_in_view_with_a_why_card(page: Any, play: PlayProcess) -> None:
-    resize(page, PHONE)
-    shown(page, len(play.do("put 10 k one", "createConnection 10 1", "breakConnection 10 0", "get 10 k")))
+def check_picture_stays_in_view_with_a_why_card(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k two", "createConnection 10 1", "breakConnection 10 0", "get 10 k")))
     enter(page, "why")
     expect(page, "#query", "ERR_DEP")
     shown(page)
@@ -160,22 +167,31 @@ def test_picture_stays_in_view_with_a_why_card(page: Any, play: PlayProcess) -> 
     assert page.locator("#stage").bounding_box() == picture
 
 
-def test_tap_on_a_paused_message(phone: Any, play: PlayProcess) -> None:
-    finger = Finger(phone)
-    pause_at_a_message(phone)
-    play.do("put 10 tea green")
-    expect(phone, "#notice", "Paused")
-    finger.tap(middle(phone, ".message rect"))
-    expect(phone, "#message", "From client 10 to server 0")
-    finger.assert_no_click()
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
+def test_phone_keeps_results_and_the_picture_in_view(page: Any, play: PlayProcess) -> None:
+    resize(page, PHONE)
+    check_result_of_a_command_is_in_view(page, play)
+    check_picture_stays_in_view_with_a_why_card(page, play)
 
 
-def test_node_is_redrawn_under_the_finger(phone: Any) -> None:
-    """The element that was touched is gone by the end of the tap, so its touchend reaches no ancestor."""
-    finger = Finger(phone)
-    finger.send("touchStart", centre(phone, 1))
-    phone.evaluate("document.getElementById('clocks').onclick()")
-    phone.locator(".node-clock").first.wait_for()
-    finger.send("touchEnd")
-    expect(phone, "#inspector h2", "Server 1")
-    finger.assert_no_click()
+@pytest.mark.parametrize(
+    ("screen", "lesson"),
+    [("phone", "2-sessions"), pytest.param("narrow", None, marks=pytest.mark.search), ("wide", "2-sessions")],
+)
+def test_every_selection_shows_its_controls(chromium: Any, play: PlayProcess, screen: str, lesson: str | None) -> None:
+    """The wide window is so low that the page could scroll, but must not."""
+    viewport = {"width": 1280, "height": 440} if screen == "wide" else {"width": 390, "height": 600}
+    is_phone = screen == "phone"
+    options = {"viewport": viewport, "has_touch": is_phone, "is_mobile": is_phone, "reduced_motion": "reduce"}
+    with visited(chromium, play.address, SKIPPING_SPEED, **options) as page:
+        if lesson:
+            open_lesson(page, play, lesson)
+        for node in (1, 1, 11, 0):
+            page.evaluate("scrollTo(0, 0)")
+            shown(page)
+            point, scrolled = centre(page, node), page.evaluate("scrollY")
+            (page.touchscreen.tap if is_phone else page.mouse.click)(*point)
+            expect(page, "#inspector h2", f" {node}")
+            shown(page)
+            assert page.evaluate(SHOWS_CONTROLS), node
+            assert screen != "wide" or page.evaluate("scrollY") == scrolled

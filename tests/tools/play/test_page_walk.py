@@ -1,4 +1,4 @@
-"""Random walks over the controls of the page. `--seeds` runs more of them."""
+"""Random walks over the controls of the page. `--search` runs more of them, and `--seeds` sets how many."""
 
 from pathlib import Path
 from typing import Any
@@ -13,6 +13,13 @@ pytestmark = pytest.mark.long
 LESSONS = ("1-partition", "2-sessions", "5-chain", "4-revival", "shopping-cart")
 
 
+def test_short_walk(play: PlayProcess, chromium: Any, tmp_path: Path) -> None:
+    assert play.post("lesson", name=LESSONS[0]) == {}
+    with visited(chromium, play.address, reduced_motion="reduce") as page:
+        PlayWalk(page, play, 0, tmp_path).walk(15, has_slow_command=True)
+
+
+@pytest.mark.search
 def test_walk(walk_seed: int, play: PlayProcess, chromium: Any, tmp_path: Path) -> None:
     start = ("lesson", "new", "exercise")[walk_seed % 3]
     assert play.post(start, name=LESSONS[walk_seed % len(LESSONS)], number=0) == {}
