@@ -62,15 +62,15 @@ def test_loads_no_external_resources(site: Path) -> None:
         assert fetched == [], path
 
 
-@pytest.mark.long
-def test_offline_search(page: Any) -> None:
-    page.locator("[data-md-component=search-query]").press_sequentially("hybrid logical clock")
-    page.wait_for_selector(".md-search-result__item a[href*='protocol.html']")
-
-
-def test_search_finds_an_option(page: Any) -> None:
-    page.locator("[data-md-component=search-query]").press_sequentially("--fsync")
-    page.wait_for_selector(".md-search-result__item a[href*='reference.html'] mark:text-is('fsync')", state="attached")
+def test_offline_search_finds_words_and_options(page: Any) -> None:
+    field = page.locator("[data-md-component=search-query]")
+    for query, found in (
+        ("hybrid logical clock", "[href*='protocol.html']"),
+        ("--fsync", "[href*='reference.html'] mark:text-is('fsync')"),
+    ):
+        field.fill(query[:-1])  # each key would start a search
+        field.press(query[-1])
+        page.wait_for_selector(f".md-search-result__item a{found}", state="attached")
 
 
 def test_pipes_in_tables(site: Path) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from support import forking
+from support.browser import BROWSERS
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import page, text
@@ -115,7 +116,7 @@ def test_html_page(chromium: Any, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("browser", ["chromium", "firefox"])
+@pytest.mark.parametrize("browser", BROWSERS)
 def test_page_offers_the_script_of_each_output(browser: str, request: Any, tmp_path: Path) -> None:
     script = PAIR.encode() + b"put 5 k \xff\nget 5 k\nput 5 k blue\nget 6 k\nget 6 k\n"
     found = outcomes(script)
@@ -196,7 +197,7 @@ def test_gossip_of_a_server_is_shown_before_its_crash(chromium: Any, tmp_path: P
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("browser", ["chromium", "firefox"])
+@pytest.mark.parametrize("browser", BROWSERS)
 def test_selection_survives_a_reload(browser: str, request: Any, tmp_path: Path) -> None:
     (path := tmp_path / "page.html").write_text(page(outcomes(MANY.encode()), 20, "title"), "utf-8")
     with opened(request.getfixturevalue(browser), path) as shown:
@@ -217,7 +218,7 @@ BROKEN_WORDS = """() => [...document.querySelectorAll("td *, td")].flatMap(cell 
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("width", [1366, 360])
+@pytest.mark.parametrize("width", [pytest.param(1366, marks=pytest.mark.search), 360])
 def test_page_has_whole_words_and_no_path(width: int, chromium: Any, tmp_path: Path) -> None:
     path = tmp_path / "page.html"
     call("--report", str(path), str(ROOT / "examples" / "2-sessions.txt"))

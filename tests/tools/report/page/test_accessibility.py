@@ -4,29 +4,25 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.pages import axe, use
+from support.pages import axe
 from support.reports import current, make_report, opened, size
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.search)])
 def test_axe_finds_nothing(scheme: str, lesson: Path, trace: Path, tmp_path: Path, chromium: Any) -> None:
+    """test_siblings.py checks a dark page on a phone."""
     pytest.importorskip("axe_playwright_python")
-    for name in ("laptop", "phone"):
-        with opened(chromium, lesson, viewport=size(name), color_scheme=scheme) as page:
-            assert axe(page) == []
-            if name == "laptop":
-                page.locator("#lines button", has_text="put 10 password mellon").click()  # shows its vector clock
-                page.click("#legend summary")
-                page.click("#details .raw summary")
-                use(page, "[data-view=bars]")
-                page.click("#charts-box summary")
-                page.click("#menu summary")
-                assert axe(page) == []
-                page.keyboard.press("Escape")
-                use(page, "#fit")
-                page.click("#predict")
-                assert axe(page) == []
+    with opened(chromium, lesson, viewport=size("laptop"), color_scheme=scheme) as page:
+        page.click("#details .raw summary")
+        page.click("#details .all-clocks summary")
+        page.click("#legend summary")
+        page.click("#charts-box summary")
+        page.click("#menu summary")
+        assert axe(page) == []
+        page.click("[data-view=bars]")
+        page.click("#predict")
+        assert axe(page) == []
     with opened(chromium, make_report(tmp_path, trace, trace), viewport=size("laptop"), color_scheme=scheme) as page:
         assert axe(page) == []
 

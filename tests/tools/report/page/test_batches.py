@@ -39,11 +39,13 @@ def workload(seed: int, operations: int, *options: str) -> str:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
-def test_batches_make_no_difference(seed: int, tmp_path: Path, chromium: Any) -> None:
+@pytest.mark.parametrize(
+    ("seed", "operations"), [(0, 80), *(pytest.param(seed, 200, marks=pytest.mark.search) for seed in range(3))]
+)
+def test_batches_make_no_difference(seed: int, operations: int, tmp_path: Path, chromium: Any) -> None:
     shown = []
     for name, options in (("batched", ()), ("serial", ("--no-pipeline",))):
-        script = workload(seed, 200, *FAULTS, "--move-every", "12")
+        script = workload(seed, operations, *FAULTS, "--move-every", "12")
         with opened(chromium, reported(script, tmp_path / name, "--gossip-interval=0", *options)) as page:
             shown.append(page.evaluate(AT_EVERY_LINE))
     assert count_batches(tmp_path / "batched" / "trace")
@@ -51,8 +53,9 @@ def test_batches_make_no_difference(seed: int, tmp_path: Path, chromium: Any) ->
 
 
 @pytest.mark.long
-def test_stores_agree_with_each_get_despite_gossip(tmp_path: Path, chromium: Any) -> None:
-    script = workload(0, 1500, "--move-every", "20")
+@pytest.mark.parametrize("operations", [300, pytest.param(1500, marks=pytest.mark.search)])
+def test_stores_agree_with_each_get_despite_gossip(operations: int, tmp_path: Path, chromium: Any) -> None:
+    script = workload(0, operations, "--move-every", "20")
     with opened(chromium, reported(script, tmp_path, "--gossip-interval=0.002")) as page:
         assert count_batches(tmp_path / "trace")
         assert page.evaluate(CONTRADICTIONS) == []

@@ -53,20 +53,15 @@ def test_exchange_without_a_write(chromium: Any, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_writes_of_one_replica_are_ordered(chromium: Any, tmp_path: Path) -> None:
-    with opened(chromium, reported(CONFLICTS + "put 12 colour black\n", tmp_path, "--gossip-interval", "0")) as page:
-        page.locator("#lines button", has_text="colour black").click()
-        assert page.locator(".clocks button").all_inner_texts() == ["green"]
-
-
-@pytest.mark.long
-def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
-    script = CONFLICTS + "".join(f"put 12 shape v{number}\n" for number in range(30))
+def test_long_list_expands_and_writes_of_one_replica_are_ordered(chromium: Any, tmp_path: Path) -> None:
+    script = CONFLICTS + "".join(f"put 12 shape v{number}\n" for number in range(30)) + "put 12 colour black\n"
     with opened(chromium, reported(script, tmp_path, "--gossip-interval", "0")) as page:
         page.locator("#lines button", has_text="shape round").click()
         assert page.locator(".clocks tbody button").count() == 12
         page.click("text=show all 30")
         assert page.locator(".clocks tbody button").count() == 30
+        page.locator("#lines button", has_text="colour black").click()
+        assert page.locator(".clocks button").all_inner_texts() == ["green"]
 
 
 def test_table_says_which_entries_it_leaves_out(chromium: Any, tmp_path: Path) -> None:

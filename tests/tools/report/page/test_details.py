@@ -21,7 +21,9 @@ def test_back_returns_from_the_link_to_a_line(page: Any) -> None:
 
 
 def test_err_dep_explanation(small: Any) -> None:
-    small.click("#next-dependency")
+    small.keyboard.press("Escape")
+    mark(small, "get password → ERR_DEP").click()
+    assert small.locator("#details .why.dependency").count() == small.locator("#canvas .ring").count() == 1
     message = small.locator("#details").inner_text()
     assert "Client 10 wrote password = mellon in line 8" in message
     assert "Server 1 had swordfish, written by client 10 in line 5. That write has an earlier timestamp" in message
@@ -30,13 +32,6 @@ def test_err_dep_explanation(small: Any) -> None:
     # and leads to what the session had seen
     small.click("text=what the session had seen")
     assert "put password mellon" in small.locator("#details .big").inner_text()
-
-
-@pytest.mark.long
-def test_clicking_an_err_dep_mark(small: Any) -> None:
-    mark(small, "get password → ERR_DEP").click()
-    assert small.locator("#details .why.dependency").count() == 1
-    assert small.locator("#canvas .ring").count() == 1
 
 
 @pytest.mark.long

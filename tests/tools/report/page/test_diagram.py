@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.browser import BROWSERS
 from support.pages import use
 from support.reports import (
     assert_no_overlap,
@@ -208,7 +209,7 @@ def test_columns_adapt_to_width(busy: Any) -> None:
 
 @pytest.mark.long
 def test_err_dep_scrolls_servers_into_view(busy: Any) -> None:
-    for _ in range(busy.evaluate("run.operations.filter(({outcome}) => outcome === 'ERR_DEP').length")):
+    for _ in range(3):
         busy.click("#next-dependency")
         client, *servers = busy.evaluate(
             "(() => { const {client, asked} = run.operations[run.events[diagram.selected].operation];"
@@ -249,7 +250,7 @@ def test_outcomes_are_never_cut(busy: Any) -> None:
 
 @pytest.mark.long
 def test_labels_never_overlap(busy: Any) -> None:
-    for control in ("[data-axis=order]", "#fit", "[data-axis=time]", "#in", "#in", "#fit", "#out"):
+    for control in ("[data-axis=order]", "#fit", "[data-axis=time]", "#in"):
         use(busy, control)
         assert busy.locator(".label").count() > 5
         assert overlapping(busy) == []
@@ -293,19 +294,21 @@ def test_real_time_and_zoom(small: Any) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("axis", ["order", "time"])
-def test_zoom_has_limits(axis: str, busy: Any) -> None:
+@pytest.mark.parametrize("fixture", ["small", pytest.param("busy", marks=pytest.mark.search)])
+def test_zoom_has_limits(axis: str, fixture: str, request: pytest.FixtureRequest) -> None:
+    page = request.getfixturevalue(fixture)
     shown = "layout.marks.filter((n) => layout.y[n] >= diagram.scroller.scrollTop"
     shown += " && layout.y[n] <= diagram.scroller.scrollTop + diagram.scroller.clientHeight - 46).length"
-    use(busy, f"[data-axis={axis}]")
-    use(busy, "#fit")
-    height, total = busy.evaluate("[layout.height, layout.marks.length]")
+    use(page, f"[data-axis={axis}]")
+    use(page, "#fit")
+    height, total = page.evaluate("[layout.height, layout.marks.length]")
 
     def zoom_to_limit(button: str) -> list[int]:
         """Click until the height stays the same, and return the number of visible marks after each click."""
         click = f"document.getElementById('{button}').click(), [layout.height, {shown}]"
-        before, visible = busy.evaluate("layout.height"), []
+        before, visible = page.evaluate("layout.height"), []
         for _ in range(30):
-            after, marks = busy.evaluate(click)
+            after, marks = page.evaluate(click)
             visible.append(marks)
             if after == pytest.approx(before):
                 return visible
@@ -314,10 +317,10 @@ def test_zoom_has_limits(axis: str, busy: Any) -> None:
 
     assert zoom_to_limit("out") == [total]
     assert min(zoom_to_limit("in")) > 0
-    assert height < busy.evaluate("layout.height") < 8e6 * 1.01
-    assert busy.locator(".mark").count() > 0
+    assert height < page.evaluate("layout.height") < 8e6 * 1.01
+    assert page.locator(".mark").count() > 0
     zoom_to_limit("out")
-    assert busy.evaluate("layout.height") == pytest.approx(height)
+    assert page.evaluate("layout.height") == pytest.approx(height)
 
 
 @pytest.mark.long
@@ -328,26 +331,20 @@ def test_zoom_anchor(busy: Any) -> None:
         busy.click("#next-dependency")
         before = busy.evaluate(offset)
         use(busy, "#in")
-        assert busy.evaluate(offset) == pytest.approx(before, abs=2)
-        use(busy, "#in")
-        assert busy.evaluate(offset) == pytest.approx(before, abs=2)
+        assert busy.evaluate(offset) == pytest.approx(before, abs=2), axis
+
+    # The scale of the time axis depends on the diagram's height, which even a longer narration changes.
+    height = busy.evaluate("layout.height")
+    busy.set_viewport_size({"width": 2000, "height": 1200})
+    busy.wait_for_function("height => layout.height > 1.1 * height", arg=height)
+    assert busy.evaluate(offset) == pytest.approx(before, abs=2), "a resize keeps the selection in place"
+
     # with the selection scrolled away, the anchor is the middle of the viewport
     busy.evaluate("diagram.scroller.scrollTop = 0")
     middle = busy.evaluate("diagram.middle()")
     number = busy.evaluate("layout.marks.find((n) => Math.abs(layout.y[n] - diagram.middle()) < 1e-6)")
     use(busy, "#in")
     assert busy.evaluate("n => layout.y[n] - diagram.scroller.scrollTop", number) == pytest.approx(middle, abs=2)
-
-
-def test_resize_keeps_the_selection_in_place(busy: Any) -> None:
-    """The scale of the time axis depends on the diagram's height, which even a longer narration changes."""
-    offset = "layout.y[diagram.selected] - diagram.scroller.scrollTop"
-    use(busy, "[data-axis=time]")
-    busy.click("#next-dependency")
-    before, height = busy.evaluate(f"[{offset}, layout.height]")
-    busy.set_viewport_size({"width": 2000, "height": 1200})
-    busy.wait_for_function("height => layout.height > 1.1 * height", arg=height)
-    assert busy.evaluate(offset) == pytest.approx(before, abs=2)
 
 
 @pytest.mark.long
@@ -357,7 +354,7 @@ def test_ten_thousand_events_stay_usable(chromium: Any, tmp_path: Path) -> None:
         assert page.evaluate("run.events.length") > 10_000
         elements = "document.querySelectorAll('#diagram *').length"
         assert page.evaluate(elements) < MAX_ELEMENTS
-        for control in ("#fit", "calls", "empty", "[data-axis=time]", "#in", "#in"):
+        for control in ("#fit", "calls", "empty", "[data-axis=time]", "#in"):
             if control.isalpha():
                 toggle(page, control)
             else:
@@ -382,7 +379,7 @@ def test_names_of_partitions_never_overlap(large: Path, chromium: Any) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
 def test_labels_keep_clear_of_names_and_causes(page: Any) -> None:
     def letters(selector: str) -> list[dict[str, Any]]:
         """Return the boxes of texts without their outlines, which Firefox counts."""

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.browser import BROWSERS
 from support.clicks import EVENT_CLOCK, double_click
 from support.older_browser import WITHOUT_NEWER_FUNCTIONS
 from support.reports import filter_key, size
@@ -27,7 +28,7 @@ def click_twice(page: Any, selector: str) -> None:
     double_click(page, (box["x"] + box["width"] / 2, box["y"] + box["height"] / 2))
 
 
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
 def test_toggles_act_once(page: Any) -> None:
     for control in ("#menu > summary", "[data-kind=links]", "[data-process='client 11']", "#legend > summary"):
         click_twice(page, control)
@@ -43,6 +44,7 @@ def test_selects_a_word_in_a_labelled_field(page: Any) -> None:
     assert page.evaluate("key.value.slice(key.selectionStart, key.selectionEnd).trim()") == "green"
 
 
+@pytest.mark.search
 def test_quiz_skips_nothing(page: Any) -> None:
     click_twice(page, "#predict")  # the button that leaves the quiz takes its place
     for question in (1, 2, 3):

@@ -11,7 +11,10 @@ PANELS = "header, nav, #script, .player, .viewport, .stores, aside, footer"
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("name", "scheme"), [("laptop", "light"), ("monitor", "dark"), ("phone", "dark")])
+@pytest.mark.parametrize(
+    ("name", "scheme"),
+    [("laptop", "light"), pytest.param("monitor", "dark", marks=pytest.mark.search), ("phone", "dark")],
+)
 def test_panels_fit_without_overlap(name: str, scheme: str, lesson: Path, large: Path, chromium: Any) -> None:
     for path in (lesson, large):
         with opened(chromium, path, viewport=size(name), color_scheme=scheme) as page:

@@ -65,7 +65,7 @@ def true_labels(world: World, client: int, key: str, asked: int) -> set[str]:
     }
 
 
-@pytest.mark.parametrize("screen", ["phone", "laptop"])
+@pytest.mark.parametrize("screen", ["phone", pytest.param("laptop", marks=pytest.mark.search)])
 def test_filter_is_visible_and_obeyed(screen: str, random_report: Path, chromium: Any) -> None:
     stale = [get for get in gets_of(LINES) if get.answer == "ERR_DEP"]
     assert {get.key for get in stale} == {"k", "m"}

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.browser import BROWSERS
 from support.pages import use, wait_for_frame
 from support.reports import make_report, opened
 
@@ -87,7 +88,7 @@ def assert_reload_restores(page: Any) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
 def test_reload_restores_the_view(page: Any) -> None:
     page.locator("#lines button", has_text="put 10 password mellon").click()
     for section in ("#details .raw", "#details .all-clocks", "#charts-box", "#legend", "#menu"):

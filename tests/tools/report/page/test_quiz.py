@@ -125,7 +125,9 @@ def test_open_question_is_not_given_away(page: Any) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("padding", ["", PADDING], ids=["one by one", "batch"])
+@pytest.mark.parametrize(
+    "padding", [pytest.param("", id="one by one", marks=pytest.mark.search), pytest.param(PADDING, id="batch")]
+)
 def test_choices_do_not_depend_on_the_answer(padding: str, tmp_path: Path, chromium: Any) -> None:
     script = padding + "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 6 k old\n"
     script += "".join(f"put 5 k {number}\n" for number in range(6)) + "get 5 k\nget 6 k\n"
@@ -169,7 +171,7 @@ def comments(page: Any) -> str:
     return " ".join(" ".join(page.locator("#lines .line:has(.comment)").evaluate_all(texts)).split())
 
 
-@pytest.mark.long
+@pytest.mark.search
 def test_comments_of_the_tour(tmp_path: Path, chromium: Any) -> None:
     tour = ROOT / "examples" / "tour.txt"
     report = make_report(tmp_path, record(tour.read_text(), tmp_path / "trace"), "--script", tour)

@@ -55,7 +55,7 @@ def test_selection_stays_in_view_when_siblings_enlarge_the_stores(tmp_path: Path
 @pytest.mark.long
 def test_axe_finds_nothing(carts: Path, chromium: Any) -> None:
     pytest.importorskip("axe_playwright_python")
-    with opened(chromium, carts, viewport=size("phone")) as page:
+    with opened(chromium, carts, viewport=size("phone"), color_scheme="dark") as page:
         assert page.locator("#table .sibling").count()
         assert axe(page) == []
 

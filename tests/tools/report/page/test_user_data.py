@@ -42,7 +42,7 @@ def test_value_resembling_err_dep(chromium: Any, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("width", [1280, 390])
+@pytest.mark.parametrize("width", [1280, pytest.param(390, marks=pytest.mark.search)])
 def test_awkward_keys_keep_the_layout(width: int, chromium: Any, tmp_path: Path) -> None:
     data = {"constructor": "white", "__proto__": "transparent", "k" * 120: "v" * 300, "separator": "a\u2028b " * 30}
     script = "joinServer 0\njoinServer 1\njoinClient 5 0\n" + "".join(f"put 5 {k} {v}\n" for k, v in data.items())

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.browser import BROWSERS
 from support.pages import resize, wait_for_frame
 from support.reports import current, filter_key, mark, opened, reported, table
 
@@ -132,7 +133,7 @@ def test_empty_run(chromium: Any, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+@pytest.mark.parametrize("page", BROWSERS, indirect=True)
 def test_space_plays_after_a_click(page: Any) -> None:
     for clicked in (
         "#lines :text('mellon')",

@@ -1,4 +1,4 @@
-"""Random walks over the controls of a report, during its quiz and after it. `--seeds` runs more of them."""
+"""Random walks over the controls of a report, during its quiz and after it. `--search` runs more of them."""
 
 import random
 import re
@@ -77,14 +77,13 @@ def assert_no_answer(page: Any) -> None:
             assert not page.locator("#table .about, #canvas :is(.followed, .needed)").count(), "the answer is outlined"
 
 
-def test_walk(walk_seed: int, chromium: Any, tmp_path: Path) -> None:
-    rng, missed = random.Random(walk_seed), []
-    report = reported(BATCHED if walk_seed % 2 else LESSON_SCRIPT.read_text(), tmp_path, "--gossip-interval", "0")
+def walk(chromium: Any, report: Path, seed: int, actions_per_question: int) -> None:
+    rng, missed = random.Random(seed), []
     with opened(chromium, report) as page:
         page.evaluate(TAINT)
         page.click("#predict")
         while line := asked_line(page):
-            for _ in range(4):
+            for _ in range(actions_per_question):
                 act(page, rng)
                 assert_no_answer(page)
             rng.choice(page.locator(".choices button").all()).press("Space")
@@ -98,3 +97,13 @@ def test_walk(walk_seed: int, chromium: Any, tmp_path: Path) -> None:
             page.press(f"#details button:text-is('line {line}')", "Enter")
             assert score in page.inner_text("#details")
             assert f"§{line}§" in page.inner_text("#details .why")
+
+
+def test_short_walk(chromium: Any, tmp_path: Path) -> None:
+    walk(chromium, reported(BATCHED, tmp_path, "--gossip-interval", "0"), seed=1, actions_per_question=2)
+
+
+@pytest.mark.search
+def test_walk(walk_seed: int, chromium: Any, tmp_path: Path) -> None:
+    report = reported(BATCHED if walk_seed % 2 else LESSON_SCRIPT.read_text(), tmp_path, "--gossip-interval", "0")
+    walk(chromium, report, walk_seed, actions_per_question=4)
