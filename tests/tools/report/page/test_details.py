@@ -10,14 +10,20 @@ from support.reports import mark
 from base.diagnostics.tracing import read_run, with_vector_clocks
 
 
-@pytest.mark.long
-def test_line_numbers_are_links(page: Any) -> None:
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_back_returns_from_the_link_to_a_line(page: Any) -> None:
     page.locator("#details .why button", has_text="line 16").click()
     assert page.locator("#details .big").inner_text() == "put password mellon"
+    page.keyboard.press("n")  # only a link adds to the history
+    for move, heading in (("back", "get password → ERR_DEP"), ("forward", "breakConnection 10 0")):
+        page.evaluate(f"history.{move}()")
+        page.locator("#details .big", has_text=heading).wait_for()
 
 
 def test_err_dep_explanation(small: Any) -> None:
-    small.click("#next-dependency")
+    small.keyboard.press("Escape")
+    mark(small, "get password → ERR_DEP").click()
+    assert small.locator("#details .why.dependency").count() == small.locator("#canvas .ring").count() == 1
     message = small.locator("#details").inner_text()
     assert "Client 10 wrote password = mellon in line 8" in message
     assert "Server 1 had swordfish, written by client 10 in line 5. That write has an earlier timestamp" in message
@@ -26,13 +32,6 @@ def test_err_dep_explanation(small: Any) -> None:
     # and leads to what the session had seen
     small.click("text=what the session had seen")
     assert "put password mellon" in small.locator("#details .big").inner_text()
-
-
-@pytest.mark.long
-def test_clicking_an_err_dep_mark(small: Any) -> None:
-    mark(small, "get password → ERR_DEP").click()
-    assert small.locator("#details .why.dependency").count() == 1
-    assert small.locator("#canvas .ring").count() == 1
 
 
 @pytest.mark.long
