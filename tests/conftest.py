@@ -189,7 +189,13 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPai
 LOGIC = (
     *("test_model.py", "test_router.py", "test_vector_clock.py", "node/protocol", "base/formats/test_messages.py"),
     *("checking/simulator/test_exhaustive.py", "checking/simulator/test_measurements.py"),
-    "control/language/test_grammar.py",
+    *("checking/outcomes/test_budgets.py", "checking/outcomes/test_schedules.py", "scripts/dev/test_oracle.py"),
+    *("base/formats/test_omissions.py", "base/formats/test_validation.py", "base/system/test_display.py"),
+    *("control/language/test_grammar.py", "control/why", "control/console/interactive/test_completion.py"),
+    *(f"tools/grading/judging/test_{name}.py" for name in ("marking", "matching", "output_faults", "patterns")),
+    *(f"tools/grading/judging/test_{name}.py" for name in ("readings", "script_rules", "settings", "verdict")),
+    *("tools/grading/bug_search/test_portable.py", "tools/grading/bug_search/test_shrinker.py"),
+    *("tools/grading/execution/test_reruns_in_process.py", "tools/grading/results/test_scoring.py"),
 )
 """Tests without files, sockets or processes. CI runs them once per version of Python, not in every environment."""
 
@@ -234,11 +240,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--fail-on-skip", action="store_true", help="fail tests whose dependencies are missing")
     parser.addoption("--seeds", type=int, default=SEARCHES["seeds"], help="number of random scripts per test")
     parser.addoption("--schedules", type=int, default=SEARCHES["schedules"], help="number of simulated schedules")
-    parser.addoption(
-        "--hosts",
-        type=int,
-        default=SEARCHES["hosts"],
-        help="repeat each multi-host failure N times and run all transcripts on hosts (default: a sample, once)",
-    )
+    parser.addoption("--hosts", type=int, default=SEARCHES["hosts"], help="repeat each failure of a host N times")
     parser.addoption("--search", action="store_true", help="run every tier, and search at full size")
     parser.addoption("--rewrite", action="store_true", help="update the transcripts with their actual output")
