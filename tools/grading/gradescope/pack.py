@@ -20,6 +20,7 @@ from tools.grading.record.typed_json import to_json
 from tools.grading.running.program import Limits
 
 _MODULES = (
+    "base/diagnostics/debuggers.py",
     "base/diagnostics/module_output.py",
     "base/diagnostics/tagged_output.py",
     "base/environment.py",
