@@ -443,7 +443,12 @@ def test_imports_only_stdlib() -> None:
     assert loaded <= sys.stdlib_module_names
 
 
-AS_OLD = "import runpy, sys; sys.version_info = (3, 9, 6); runpy.run_module('daadkvs', run_name=sys.argv.pop(1))"
+AS_OLD = """
+import runpy, sys
+sys.version_info = (3, 9, 6)
+__name__ = "runpy"  # this stands in for `python -m`, and must not look like a host such as pdb
+runpy.run_module("daadkvs", run_name=sys.argv.pop(1))
+"""
 
 
 @pytest.mark.long

@@ -109,4 +109,4 @@ def test_quick_suite(folders: tuple[str, ...] | None, tmp_path: Path) -> None:
     passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
     assert passed >= {*SCRIPT.parent.glob("[!.]*.txt")}
     assert {file.parent.name for file in passed} >= {"storage", "master"}
-    assert re.search("hypothesis.*setproctitle.*pip install -r requirements.txt", done.stdout.splitlines()[-2])
+    assert re.search("hypothesis.*pyte.*pip install -r requirements.txt", done.stdout.splitlines()[-2])
