@@ -133,8 +133,8 @@ def test_with_due_dates_only_overdue_work_gets_zero(tmp_path: Path, column: str,
 @pytest.mark.long
 @pytest.mark.parametrize("platform", ["Canvas", "Moodle", "Moodle teams"])
 @pytest.mark.parametrize("is_certain", [True, False], ids=["certain", "doubtful"])
-def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool, request) -> None:
-    for seed in range(40 if request.config.getoption("search") else 15):
+def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool) -> None:
+    for seed in range(40):
         rng = Random(seed)
         teams = rng.sample(TEAMS, 5) + ([] if is_certain else rng.sample(LOOKALIKE_TEAMS, 3))
         people, files = hand_in_class(rng, platform, teams, lose=not is_certain)
