@@ -86,7 +86,7 @@ def test_empty_output_scores_zero() -> None:
 
 def test_difference_fields() -> None:
     (difference,) = marked(CORRECT.replace(b"c:ERR_KEY", b"c:other")).differences
-    assert difference._replace(why=()) == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0, (), (), 0)
+    assert difference._replace(why=()) == (11, "get 6 c", ("c:ERR_KEY",), "c:other", (), (), 0, 0, 0, (), 0)
 
 
 def test_lagging_answers_are_not_realigned() -> None:
