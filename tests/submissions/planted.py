@@ -112,6 +112,23 @@ class Store:
         return [f"{key}:{value}" for key, (_, value) in sorted(self.stores[server].items())]
 
 
+class AsksInOrder(Store):
+    """This is no bug. As in Daadkvs, a client tries its servers in the order in which it was connected to them."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.linked_in = {}
+
+    def createConnection(self, one, other):
+        if (one, other) not in self.links:
+            self.linked_in[one, other] = self.linked_in[other, one] = self.number
+        super().createConnection(one, other)
+
+    def neighbours(self, node):
+        servers = [server for server in self.running if (node, server) in self.links]
+        return [self.stores[server] for server in sorted(servers, key=lambda server: self.linked_in[node, server])]
+
+
 # -- wrong answers, each printed in its place ---------------------------------------------------------------
 
 

@@ -61,8 +61,8 @@ class Run:
 
     @cached_property
     def correct(self) -> Run:
-        """The run of a correct program on the same script."""
-        return Run("Store", self.path)
+        """The correct run that feedback describes, which is Daadkvs's without gossip."""
+        return Run("AsksInOrder", self.path)
 
     @cached_property
     def before_crash(self) -> Run:
@@ -90,8 +90,9 @@ class Run:
         return any(0 < fault <= line for fault in faults)
 
     def value(self, line: int, key: str) -> str | None:
-        """Return the value that a line printed for a key."""
-        return dict(text.partition(":")[::2] for text in self.printed[line]).get(key)
+        """Return the value that a line printed for a key, which may be shortened."""
+        values = dict(text.partition(":")[::2] for text in self.printed[line])
+        return next((value for name, value in values.items() if _is_same(key, name)), None)
 
 
 def false_statements(run: Run, statements: list[Statement]) -> Iterator[str]:
@@ -180,7 +181,7 @@ def _would_be_right(run: Run, answers: str, line: int) -> bool:
 
 
 def _got(run: Run, client: object, key: object, value: object, line: int) -> bool:
-    return run.script[line] == f"get {client} {key}" and _is_same(str(value), run.value(line, str(key)))
+    return _is_same(f"get {client} {key}", run.script[line]) and _is_same(str(value), run.value(line, str(key)))
 
 
 def _showed(run: Run, line: int, key: object, value: object, server: object) -> bool:

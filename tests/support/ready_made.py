@@ -36,5 +36,5 @@ def values_of(case: Case, key: str) -> list[str]:
 
 
 def named_lines(text: str) -> set[int]:
-    lists = re.findall(r"\b[Ll]ines? (\d+(?:(?:, | or | and )\d+)*)", text)
+    lists = re.findall(r"(?<!utput )\b[Ll]ines? (\d+(?:(?:, | or | and )\d+)*)", text)
     return {int(number) for numbers in lists for number in re.findall(r"\d+", numbers)}
