@@ -73,6 +73,19 @@ def test_plain_list_that_names_an_account_is_a_reason_to_ask() -> None:
     assert "user 108 (Hal)" in refusal("d/*")
 
 
+def test_id_of_an_account_in_the_same_run_is_a_reason_to_ask() -> None:
+    files("all", *CLASS)
+    files("d", "cs_102_2026_master")
+    assert "user 102 (bob)" in refusal("all d/*")
+
+
+def test_class_list_may_name_the_folder_of_one_account() -> None:
+    class_list("late,Hal")
+    files("late", *HAL)
+    grade("late", platform="canvas")
+    assert marks() == {"Hal": 1}
+
+
 def test_file_from_before_the_export_is_matched() -> None:
     files("d", "ann_101_901_master")
     grade("d/*")

@@ -8,7 +8,18 @@ import pytest
 from support.course import RECORD, forgettable, marks, refusal, score
 from support.stored_courses import enter, in_empty_folder, regrade  # noqa: F401 (a fixture)
 
+from tools.grading.record.record_version_4 import convert_record
+
 REPAIRED = {"ada": 4, "bix": 3, "di": 2, "hal": 4, "team_1": 4, "hw_1_2601_cy": 4}
+
+
+def test_only_certain_accounts_remain_and_each_row_keeps_its_file():
+    enter("record-4-cases/canvas")
+    record = json.loads(RECORD.read_text())
+    convert_record(record)
+    sources = [work["source"] for work in record["works"]]
+    assert [source["account"]["name"] for source in sources if source.get("account")] == ["ada", "bix", "di"]
+    assert [source["parts"] for source in sources] == [[source["path"]] for source in sources]
 
 
 def test_other_students_are_graded_before_the_repair():

@@ -42,6 +42,20 @@ def test_replaced_work_is_skipped() -> None:
     ]
 
 
+def test_replaced_work_is_skipped_when_its_files_are_given() -> None:
+    moodle("poor", "fair")
+    for given in ("d1/Hal*", "d2/Hal*", "d1/Hal*"):
+        grade(given)
+    assert marks()["Hal"] == 0.75
+
+
+def test_groups_with_different_names_keep_their_rows() -> None:
+    export(ann="", bob="")
+    for folder, group in (("d1", "red_101_901"), ("d2", "blue_102_902")):
+        grade(download(folder, f"{group}_master", "right"))
+    assert len(grade("in/cy").sheet.works) == 4
+
+
 def test_all_files_count_again_after_some_of_them() -> None:
     hand_in(Path(download("all", "hal_108_930_master", "fair")), {"hal_108_929_README.md": ""})
     assert [grade(given).warnings for given in ("all", "all/hal*master", "all")] == [[], [], []]
