@@ -2,7 +2,7 @@
 
 import os
 import sys
-from types import FrameType
+from traceback import walk_stack
 
 
 def is_requested() -> bool:
@@ -22,10 +22,7 @@ def is_attached() -> bool:
 
 def is_under_pdb() -> bool:
     """Return whether pdb runs this program, as with `python -m pdb`. It then needs the master's standard streams."""
-    frame: FrameType | None = sys._getframe()
-    while frame is not None and frame.f_globals.get("__name__") != "bdb":
-        frame = frame.f_back
-    return frame is not None
+    return any(frame.f_globals.get("__name__") == "bdb" for frame, _ in walk_stack(sys._getframe()))
 
 
 def is_quit(error: BaseException) -> bool:

@@ -11,9 +11,8 @@ import os
 import sys
 import time
 import zlib
-from collections.abc import Iterator
 from functools import cache
-from types import FrameType
+from traceback import walk_stack
 
 from base.diagnostics import debuggers
 from base.environment import ROOT
@@ -68,7 +67,7 @@ def _find_foreign_caller() -> str | None:
     A copy of master.py, a wrapper and a notebook are such programs.
     """
     _, expected, _ = _compare_all()
-    for frame in reversed([*_call_stack()]):
+    for frame, _ in reversed([*walk_stack(sys._getframe())]):
         path, is_program = frame.f_code.co_filename, frame.f_globals.get("__name__") == "__main__"
         name = (os.path.realpath(path) if is_program else path).removeprefix(f"{ROOT}/")
         if name in expected:
@@ -80,13 +79,6 @@ def _find_foreign_caller() -> str | None:
             if program not in _LAUNCHERS:
                 return f"the master runs inside {program}"
     return None
-
-
-def _call_stack() -> Iterator[FrameType]:
-    frame: FrameType | None = sys._getframe()
-    while frame is not None:
-        yield frame
-        frame = frame.f_back
 
 
 # -- edits -------------------------------------------------------------------------------------------------
