@@ -22,6 +22,24 @@ def test_only_certain_accounts_remain_and_each_row_keeps_its_file():
     assert [source["parts"] for source in sources] == [[source["path"]] for source in sources]
 
 
+@pytest.mark.parametrize(
+    ("evidence", "id_is_certain", "neighbours", "is_kept"),
+    [
+        ("DOWNLOAD", True, 0, True),
+        ("DOWNLOAD", False, 0, False),
+        ("NEIGHBOURS", True, 1, False),
+        ("NEIGHBOURS", True, 2, True),
+        ("NAME", True, 2, False),
+    ],
+)
+def test_evidence_decides_whether_an_account_is_kept(evidence, id_is_certain, neighbours, is_kept):
+    account = {"platform": "CANVAS", "evidence": evidence, "id_is_certain": id_is_certain}
+    sources = [{"path": f"d/{at}", "account": account | {"id": str(at)}} for at in range(neighbours + 1)]
+    works = [{"id": source["path"], "source": source, "result": {}} for source in sources]
+    convert_record({"works": works, "tables": [], "hand_marks": []})
+    assert {bool(source["account"]) for source in sources} == {is_kept}
+
+
 def test_other_students_are_graded_before_the_repair():
     enter("record-4-cases/canvas")
     before = sorted(map(str, marks().values()))
