@@ -158,9 +158,12 @@ class Terminal:
         return bool(data)
 
     def until(self, condition: Callable[[], object], what: str) -> None:
-        """Wait until the condition holds for the screen."""
+        """Wait until the condition holds for the screen, between two redraws.
+
+        The line editor hides the cursor during a redraw, which a pseudo-terminal may deliver in several parts.
+        """
         wait = waiting.Wait()
-        while not condition():
+        while self.screen.cursor.hidden or not condition():
             wait.check(lambda: self._describe(f"still waiting for {what}"))
             if select.select([self.fd], [], [], 1)[0]:
                 assert self.read(0) or condition(), self._describe(f"the program ended before {what}")
@@ -191,7 +194,7 @@ class Terminal:
         self.type(line + "\r")
         self.until_prompt(count + 1)
         below = self.lines[row:-1]
-        assert below[0] == (PROMPT + line).rstrip()
+        assert below[0] == (PROMPT + line).rstrip(), self._describe(f"row {row} is not the typed line")
         return below[1:]
 
     def until_it_waits(self, steady_seconds: float = STEADY_SECONDS) -> None:
