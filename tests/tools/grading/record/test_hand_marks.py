@@ -19,6 +19,11 @@ from support.course import (
 from support.grades import hand_in
 from support.record_runs import SCRIPT
 
+from tools.grading.record.hand_marks import join_hand_marks
+from tools.grading.record.record import HandMark, RowKey
+from tools.grading.record.recorded_submission import RecordedSubmission
+from tools.grading.record.student_keys import KeyKind, StudentKey
+
 
 @pytest.mark.parametrize(
     ("before", "after", "holders"),
@@ -128,3 +133,37 @@ def test_entry_of_a_hand_mark() -> None:
         f"{start}its files have changed since the hand mark; "
         f"the hand mark was given when the tests were worth 1 points; broken{end}"
     ]
+
+
+def test_namesakes_who_have_left_each_keep_a_hand_mark() -> None:
+    class_list("ann,Jo,1;bob,Jo,2")
+    grade()
+    for title in marks():
+        score(title, 0.5)
+    class_list("ann,Max,3;bob,Eve,4")
+    assert sum("is in no output" in entry for entry in grade().attention) == 2
+
+
+ANN = StudentKey(KeyKind.ID, "1")
+ROW_A, ROW_B, JOINED = (RowKey(work, "") for work in ("a", "b", "joined"))
+FORMER_A, OTHER_FORMER = (RowKey("", "", name=name) for name in ("row a", "other"))
+ANN_IN_B, ANN_IN_JOINED, ANN_ELSEWHERE, ANN_WITHOUT_WORK = (RowKey(work, "", ANN) for work in ("b", "joined", "c", ""))
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ([(ROW_A, 1), (ROW_A, 2)], [(JOINED, 2)]),
+        ([(ROW_A, 1), (ROW_B, 2), (ROW_B, None)], [(JOINED, 1)]),
+        ([(ANN_IN_B, 1), (ANN_IN_B, None)], [(ANN_IN_JOINED, 1), (ANN_IN_JOINED, None)]),
+        ([(ROW_A, 1), (ANN_WITHOUT_WORK, 2)], [(FORMER_A, 1), (ANN_WITHOUT_WORK, 2)]),
+        ([(ROW_A, 1), (ANN_ELSEWHERE, 2)], [(JOINED, 1), (ANN_ELSEWHERE, 2)]),
+        ([(ROW_A, 1), (OTHER_FORMER, 2)], [(JOINED, 1), (OTHER_FORMER, 2)]),
+    ],
+    ids=["changed", "one emptied", "emptied for a student", "student without work", "other work", "other former row"],
+)
+def test_hand_marks_of_rows_that_are_joined(before, after) -> None:
+    *rows, joined = (RecordedSubmission(source=None, id=key.work) for key in (ROW_A, ROW_B, JOINED))
+    given = [HandMark(key, points, out_of=4, time=0) for key, points in before]
+    found = join_hand_marks(given, rows, joined, {"a": "row a", "b": "row b"})
+    assert [(mark.subject, mark.score) for mark in found] == after

@@ -40,6 +40,63 @@ def test_evidence_decides_whether_an_account_is_kept(evidence, id_is_certain, ne
     assert {bool(source["account"]) for source in sources} == {is_kept}
 
 
+def converted(source, student=None, cause=None):
+    """Convert a record with one work and a hand mark for it. Return the sources, and the subject of the mark."""
+    works, subject = [{"id": "w", "source": source, "result": {"cause": cause}}], {"work": "w", "student": student}
+    convert_record({"works": works, "tables": [], "hand_marks": [{"subject": subject}]})
+    return [work["source"] for work in works], subject
+
+
+@pytest.mark.parametrize(
+    ("name", "is_file", "is_upload"),
+    [("team_1_104_9004_a.py", True, True), ("team_1_104_9004_a", False, False), ("team.py", True, False)],
+)
+def test_only_a_file_with_a_platform_name_is_an_upload(name, is_file, is_upload):
+    (source,), _ = converted({"path": f"d/{name}", "is_file": is_file})
+    assert source.get("parts", []) == [f"d/{name}"] * is_upload
+
+
+ADA = {"platform": "CANVAS", "name": "ada", "id": "101"}
+UPLOADS = ["ada_101_9001_a.zip", "ada_101_9002_b.py"]
+
+
+@pytest.mark.parametrize("path", ["d", f"d/{UPLOADS[0]}"], ids=["in a download", "loose"])
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_uploads_are_found_among_the_aliases(path, is_whole):
+    """A row that may be several students' work gets a path that names none of its files."""
+    aliases = ["ada", *UPLOADS, "ada_101_9001_a", UPLOADS[0], f"d/{UPLOADS[1]}"]
+    (source,), _ = converted({"path": path, "account": ADA, "aliases": aliases, "is_whole": is_whole})
+    assert source["parts"] == [f"d/{name}" for name in UPLOADS]
+    assert source["path"] == (path if is_whole else "d/ada_101")
+
+
+@pytest.mark.parametrize(
+    ("platform", "evidence", "student_id", "is_kept"),
+    [
+        ("MOODLE", "NAME", "7", True),
+        ("CANVAS", "NEIGHBOURS", "101", True),
+        ("CANVAS", "NEIGHBOURS", "7", False),
+        ("CANVAS", "NAME", "101", False),
+    ],
+)
+def test_single_account_is_kept_if_it_is_moodles_or_was_matched(platform, evidence, student_id, is_kept):
+    account = ADA | {"platform": platform, "evidence": evidence}
+    (source,), _ = converted({"path": "d/ada", "account": account}, {"kind": "ID", "value": student_id})
+    assert bool(source["account"]) == is_kept
+
+
+@pytest.mark.parametrize(("kind", "value"), [("ID", "101"), ("LOGIN", "101"), ("SUBMISSION", "101.0")])
+def test_only_ids_lose_the_decimals_of_pandas(kind, value):
+    assert converted({"path": "d/ada"}, {"kind": kind, "value": "101.0"})[1]["student"]["value"] == value
+
+
+@pytest.mark.parametrize("parts", [[], ["d/ada/a.py"]])
+def test_divided_row_remains_only_with_files_and_its_student_keeps_the_hand_mark(parts):
+    student = {"kind": "NAME", "value": "Ada"}
+    sources, subject = converted({"path": "d/ada", "parts": parts}, student, cause="SPLIT")
+    assert (len(sources), subject) == (len(parts), {"work": "w", "student": student})
+
+
 def test_other_students_are_graded_before_the_repair():
     enter("record-4-cases/canvas")
     before = sorted(map(str, marks().values()))
