@@ -112,6 +112,33 @@ def test_error_at_the_end_of_every_input_makes_no_answer_wrong() -> None:
     assert not located(explained(make_case(START), FaultyProgram({}, fails_at_exit=True))[0])
 
 
+@pytest.mark.parametrize("check", ["guarantees", "outputs"])
+def test_empty_store_is_blamed_although_a_later_line_prints_it(check: str) -> None:
+    case = make_case(START + b"put 5 x a\nprintStore 0\nput 5 y b\nstabilize", check=check)
+    program = FaultyProgram({7: ["hello"], 8: ["x:a"]})
+    assert (ALL_CORRECT in mark(case, program(case)).notes) == (check == "guarantees")
+    result, _ = explained(case, program)
+    assert located(result)[0].startswith("There, line 6 (printStore 0) printed nothing.")
+    assert ALL_CORRECT not in result.notes
+
+
+def test_store_printed_at_the_exit_is_not_blamed_on_the_put() -> None:
+    """The prefix that ends with the put prints 'x:a', which is also the original's first answer."""
+
+    def program(case: Case) -> RunResult:
+        run = FaultyProgram({6: ["x:a"], 7: ["y:ERR_KEY"]})(case)
+        return run._replace(stdout=run.stdout + b"x:a\n" * (5 in case.numbers))
+
+    assert not located(explained(make_case(START + b"put 5 x a\nget 5 x\nget 5 y"), program)[0])
+
+
+def test_malformed_line_that_a_crash_has_lost_leads_the_crash() -> None:
+    case = make_case(START + b"stabilize\nprintStore 0", check="guarantees")
+    result, _ = explained(case, FaultyProgram({5: ["hello"]}, crash=6, buffer=4096))
+    assert [note[:12] for note in located(result)] == ["With line 5 ", "With line 6 "]
+    assert [one.kind for one in result.violations] == [Kind.FORMAT, Kind.CRASH]
+
+
 def test_possible_answer_that_contradicts_an_earlier_one() -> None:
     script = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 x a\nget 6 x\nget 6 x\nstabilize"
     result, _ = explained(make_case(script), FaultyProgram({6: ["x:a"], 7: ["x:ERR_KEY"], 8: ["hello"]}))
