@@ -42,7 +42,7 @@ def large(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def page(lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
+def page(playwright: Any, lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
     """Open the lesson's report, in Chromium unless the test is parametrized with another browser."""
     browser = request.getfixturevalue(getattr(request, "param", "chromium"))
     with opened(browser, lesson, viewport={"width": 1280, "height": 800}) as page:

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.long
 
 
 @pytest.fixture
-def page(lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
+def page(playwright: Any, lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
     """Open the lesson's report with the clock as an init script, since it must see each press before the page does."""
     browser = request.getfixturevalue(getattr(request, "param", "chromium"))
     with opened(browser, lesson, init_script=WITHOUT_NEWER_FUNCTIONS + EVENT_CLOCK, viewport=size("laptop")) as page:
