@@ -21,3 +21,9 @@ def test_dropped_line_is_not_taken_for_the_next_prompt(tmp_path):
         terminal.until_prompt()
         assert terminal.screen.cursor.y == 1
         assert terminal.end() == 0
+
+
+def test_last_screen_is_judged_although_its_redraw_is_unfinished(tmp_path):
+    with Terminal(tmp_path, program=[sys.executable, "-c", r"print('\x1b[?25lbye')"]) as terminal:
+        terminal.until_shown("bye")
+        assert terminal.screen.cursor.hidden and terminal.end() == 0

@@ -165,8 +165,9 @@ class Terminal:
         wait = waiting.Wait()
         while self.screen.cursor.hidden or not condition():
             wait.check(lambda: self._describe(f"still waiting for {what}"))
-            if select.select([self.fd], [], [], 1)[0]:
-                assert self.read(0) or condition(), self._describe(f"the program ended before {what}")
+            if select.select([self.fd], [], [], 1)[0] and not self.read(0):
+                assert condition(), self._describe(f"the program ended before {what}")
+                return
 
     def until_shown(self, text: str) -> None:
         self.until(lambda: any(text in line for line in self.lines), text)
