@@ -77,7 +77,8 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
 
     A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred if it has
     the required ones, since a system Python may have other versions. If this Python can't run the program, a .venv
-    that make has set up is tried in any case. Exits with an error if a package that is not `OPTIONAL` can't be found.
+    that make has set up is tried in any case. Exits with an error if a package that is not `OPTIONAL` can't be found,
+    or if memory is low.
 
     *name* is the caller's `__name__`. Neither a module that was merely imported nor one that `is_hosted` is restarted.
     *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
@@ -102,6 +103,8 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         removed_variables[variable] = os.environ.pop(variable)
+    if _memory_is_low():  # if it runs out during an import, Python may print fragments of errors, or never return
+        _fail(_OUT_OF_MEMORY)
     sys.excepthook = _report_startup_error
     import gc
     import signal
@@ -180,7 +183,7 @@ def _report_startup_error(kind: "type[BaseException]", error: BaseException, tra
 def _memory_is_low() -> bool:
     """Check for a lack of memory, which can also surface as an ImportError, an OSError or a SystemError."""
     try:
-        bytes(16 << 20)  # more than any shared library that Daadkvs loads
+        bytes(32 << 20)  # more than the master's imports need; the pages are never touched
     except MemoryError:
         return True
     return False

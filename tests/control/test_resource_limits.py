@@ -9,7 +9,6 @@ import os
 import re
 import resource
 import shutil
-import signal
 import subprocess
 import sys
 import sysconfig
@@ -20,7 +19,7 @@ import pytest
 from support import tiers
 from support.batches import PADDING
 
-from scripts.dev.driver import MasterProcess, Result, run
+from scripts.dev.driver import ROOT, MasterProcess, Result, run
 
 pytestmark = pytest.mark.long
 
@@ -178,6 +177,7 @@ killServer 1
 joinServer 1
 get 6 k
 """
+NOT_STARTED = "error: could not be started: out of memory\n"
 NO_MEMORY = re.compile(
     rf"error: (line \d+: )?(\w+: )?({NOT_RUNNING}|(could not be started: )?out of memory"
     rf"|(server|client) \d failed, and was killed: out of memory|server \d: {LIMIT_REACHED}"
@@ -190,33 +190,49 @@ needs_gil = pytest.mark.skipif(
     bool(sysconfig.get_config_var("Py_GIL_DISABLED")),
     reason="not applicable: a free-threaded Python reserves far more address space",
 )
+needs_prlimit = pytest.mark.skipif(shutil.which("prlimit") is None, reason="prlimit is missing")
 
 
 @needs_gil
-@tiers.parametrize("mebibytes", ci=[40, 100, 160], search=[32, 72, 140, 200, 300])
+@needs_prlimit
+@tiers.parametrize("mebibytes", ci=[100, 160], search=[56, 72, 140, 200, 300])
 def test_memory_limit(mebibytes: int) -> None:
-    if shutil.which("prlimit") is None:
-        pytest.skip("prlimit is missing")
     result = run(WITH_LARGE_VALUES, *NO_GOSSIP, prefix=("prlimit", f"--as={mebibytes << 20}"))
     assert [error[:300] for error in result.errors if not NO_MEMORY.fullmatch(error)] == []
     assert result.status in ((1, 2) if result.errors else (0,))
 
 
-@needs_gil
-@tiers.parametrize("spare_mebibytes", ci=[4, 7, 10, 13], search=range(3, 16))
-def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
-    """A shared library that can't be mapped raises ImportError, but its package is not to blame."""
-    if shutil.which("prlimit") is None:
-        pytest.skip("prlimit is missing")
+def with_spare_memory(mebibytes: int) -> tuple[str, ...]:
+    """Return a command prefix that limits the address space to that of an idle interpreter, and this much more."""
     status = subprocess.check_output([sys.executable, "-c", "print(open('/proc/self/status').read())"], text=True)
     interpreter = int(re.search(r"VmPeak:\s*(\d+) kB", status)[1]) << 10
-    limits = f"--as={interpreter + (spare_mebibytes << 20)}", "--cpu=5:10", "--core=0"
-    result = run("joinServer 0\n", prefix=("prlimit", *limits))
-    if result == (b"", "", -signal.SIGXCPU):
-        # To enter a handler in importlib, CPython allocates an int. If that fails too, it tries again for ever, and no
-        # Python code runs. Whether it does depends on the random layout of the address space.
-        pytest.skip("not applicable: the interpreter spins while it unwinds a MemoryError")
-    assert len(result.errors) == 1 and NO_MEMORY.fullmatch(result.errors[0]), result
+    return "prlimit", f"--as={interpreter + (mebibytes << 20)}"
+
+
+@needs_gil
+@needs_prlimit
+@pytest.mark.parametrize("mebibytes", [4, 28])
+def test_too_little_memory_is_refused_before_the_imports(mebibytes: int) -> None:
+    assert run("joinServer 0\n", prefix=with_spare_memory(mebibytes)) == (b"", NOT_STARTED, 2)
+
+
+@needs_gil
+@needs_prlimit
+def test_memory_that_passes_the_check_is_enough_for_the_imports() -> None:
+    assert run("stabilize\n", prefix=with_spare_memory(38)) == (b"", "", 0)
+
+
+@needs_gil
+@needs_prlimit
+def test_package_is_not_blamed_if_memory_is_low(tmp_path: Path) -> None:
+    """A shared library that can't be mapped raises ImportError."""
+    program = tmp_path / "program.py"
+    program.write_text(
+        f"import sys\nsys.path.insert(0, {str(ROOT)!r})\nfrom base import environment\nenvironment.enter(__name__)\n"
+        "taken = bytes(24 << 20)\nprint('started')\nraise ImportError('failed to map segment', name='msgpack')\n"
+    )
+    done = subprocess.run([*with_spare_memory(38), sys.executable, program], capture_output=True, text=True)
+    assert (done.stdout, done.stderr, done.returncode) == ("started\n", NOT_STARTED, 2)
 
 
 def test_large_stack_limit_does_not_use_up_the_address_space() -> None:
